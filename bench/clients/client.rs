@@ -13,7 +13,7 @@ use ottla_client::producer::RecordRef;
 use ottla_client::{Consumer, ConsumerConfig, Producer, ProducerConfig};
 
 /// Number of records sent between checks for acknowledgments, as in `client.c`.
-const LOOK_EVERY: u64 = 1000;
+const ACK_CHECK_INTERVAL: u64 = 1000;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -47,18 +47,18 @@ async fn produce(
     let record =
         RecordRef { topic, partition: None, timestamp: None, key: None, value, headers: &[] };
     // The queue is bounded by `buffer.memory`.
-    let mut under_way = VecDeque::new();
+    let mut in_flight = VecDeque::new();
     for sent in 0..progress.records {
-        under_way.push_back(producer.send_ref(&record).await?);
-        if sent % LOOK_EVERY == 0 {
-            while let Some(written) = under_way.front_mut().and_then(FutureExt::now_or_never) {
+        in_flight.push_back(producer.send_ref(&record).await?);
+        if sent % ACK_CHECK_INTERVAL == 0 {
+            while let Some(written) = in_flight.front_mut().and_then(FutureExt::now_or_never) {
                 written?;
-                under_way.pop_front();
+                in_flight.pop_front();
                 progress.add(1);
             }
         }
     }
-    for delivery in under_way {
+    for delivery in in_flight {
         delivery.await?;
         progress.add(1);
     }

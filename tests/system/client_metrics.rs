@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup};
 use crate::harness::tools::Tools;
-use crate::harness::wait::{PATIENCE, until, until_true};
+use crate::harness::wait::{WAIT_TIMEOUT, until, until_true};
 
 const ENDPOINT: &str = "ottla.client.metrics.otlp.endpoint";
 
@@ -55,7 +55,7 @@ fn clients_are_on_the_page_until_they_close_and_again_after_a_crash() {
     let runtime = Runtime::new().expect("threads");
     let shows = |line: String| until_true(&line, || page(address).contains(&line));
     let producer = producer(&runtime, &node);
-    let id = runtime.block_on(producer.client_instance_id(PATIENCE)).expect("an id");
+    let id = runtime.block_on(producer.client_instance_id(WAIT_TIMEOUT)).expect("an id");
     let writer = format!("client_id=\"writer\",client_instance_id=\"{id}\"");
     for total in [3, 6] {
         produce(&runtime, &producer, 3);
@@ -77,14 +77,14 @@ fn clients_are_on_the_page_until_they_close_and_again_after_a_crash() {
             consumer.recv().await.expect("a record");
         }
         consumer.poll(Duration::ZERO).await.expect("no more");
-        let id = consumer.client_instance_id(PATIENCE).await.expect("an id");
+        let id = consumer.client_instance_id(WAIT_TIMEOUT).await.expect("an id");
         (consumer, id)
     });
     let reader = format!("client_id=\"reader\",client_instance_id=\"{id}\"");
     shows(format!("kafka_client_consumer_fetch_manager_records_consumed_total{{{reader}}} 6\n"));
     shows(format!("kafka_client_consumer_coordinator_assigned_partitions{{{reader}}} 1\n"));
     shows(format!("kafka_client_consumer_node_request_latency_avg{{{reader},node_id=\"node-"));
-    runtime.block_on(consumer.close(PATIENCE)).expect("closed");
+    runtime.block_on(consumer.close(WAIT_TIMEOUT)).expect("closed");
     until_true("the consumer is gone", || !page(address).contains(&reader));
 
     node.kill();
@@ -99,7 +99,7 @@ fn clients_are_on_the_page_until_they_close_and_again_after_a_crash() {
 /// Reads an HTTP request, and returns its lowercased head and its body.
 fn request(stream: &TcpStream) -> (String, Vec<u8>) {
     stream.set_nonblocking(false).expect("a socket");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a socket");
     let mut reader = BufReader::new(stream);
     let lines = reader.by_ref().lines().map(|line| line.expect("a line").to_lowercase());
     let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
@@ -117,10 +117,10 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
     let node = start(&setup);
     let runtime = Runtime::new().expect("threads");
     let producer = producer(&runtime, &node);
-    let id = runtime.block_on(producer.client_instance_id(PATIENCE)).expect("an id");
+    let id = runtime.block_on(producer.client_instance_id(WAIT_TIMEOUT)).expect("an id");
     node.says("does not take client metrics");
     produce(&runtime, &producer, 1);
-    runtime.block_on(producer.close(PATIENCE)).expect("closed");
+    runtime.block_on(producer.close(WAIT_TIMEOUT)).expect("closed");
 
     let collector = TcpListener::bind(address).expect("the test's own address");
     collector.set_nonblocking(true).expect("a socket");
@@ -144,7 +144,7 @@ fn node_without_an_exporter_does_not_serve_the_apis_and_an_invalid_one_is_refuse
     let setup = Setup::new();
     let node = start(&setup);
     let runtime = Runtime::new().expect("threads");
-    let refused = runtime.block_on(producer(&runtime, &node).client_instance_id(PATIENCE));
+    let refused = runtime.block_on(producer(&runtime, &node).client_instance_id(WAIT_TIMEOUT));
     assert_eq!(refused.expect_err("not listed").kind(), ErrorKind::Unsupported);
     let request = GetTelemetrySubscriptionsRequest::default();
     assert!(Client::to(node.address).call(&request, 0).is_err());

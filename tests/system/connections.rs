@@ -13,7 +13,7 @@ use socket2::{Domain, Socket, Type};
 use crate::descriptors::claim;
 use crate::harness::client::{Client, batch, framed, produce_request};
 use crate::harness::node::Setup;
-use crate::harness::wait::{PATIENCE, until_true};
+use crate::harness::wait::{WAIT_TIMEOUT, until_true};
 
 /// Connects from another loopback address.
 pub fn from(source: Ipv4Addr, address: SocketAddr) -> Client {
@@ -22,7 +22,7 @@ pub fn from(source: Ipv4Addr, address: SocketAddr) -> Client {
     socket.connect(&address.into()).expect("taken");
     let mut client = Client::to(address);
     client.stream = socket.into();
-    client.stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    client.stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
     client
 }
 
@@ -86,7 +86,7 @@ fn over_max_connections_new_ones_wait_for_room() {
     assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "answered over the limit");
     assert!(clients.iter_mut().all(Client::is_answered), "those within the limit are served");
     clients.pop();
-    waiting.stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    waiting.stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
     waiting.receive::<ApiVersionsRequest>(0).expect("answered once there is room");
     node.stop();
 }

@@ -28,7 +28,7 @@ fn acknowledged_records_offsets_and_topics_survive_kills() {
 /// The write-ahead log is so small that it wraps around many times, so its files are reused while
 /// segments are flushed.
 #[test]
-fn with_a_journal_they_survive_kills_too() {
+fn acknowledged_records_survive_kills_with_a_wal() {
     let setup = Setup::new()
         .set("log.flush.offset.checkpoint.interval.ms", 50)
         .set("ottla.durability", "fsync")

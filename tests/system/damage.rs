@@ -123,7 +123,7 @@ fn overwrite(path: &Path, position: u64, bytes: &[u8]) {
 
 /// With `ottla.durability=fsync`, the write-ahead log restores what a segment has lost.
 #[test]
-fn a_torn_last_batch_goes_and_nothing_else() {
+fn only_a_torn_last_batch_is_truncated() {
     let is_journaled = durability() == "fsync";
     let left = if is_journaled { COUNT } else { COUNT - 1 };
     for torn in [1, 4_000, 8_000] {

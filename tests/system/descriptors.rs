@@ -20,7 +20,7 @@ const SEGMENTS: usize = 20_000;
 /// The number of segments that one topic is reduced to.
 const SEGMENTS_KEPT: usize = 100;
 /// Memory bound for a closed segment.
-const BYTES_A_SEGMENT_MAX: u64 = 1024;
+const BYTES_PER_SEGMENT_MAX: u64 = 1024;
 
 /// Raises the file descriptor limit to the hard limit, and returns it.
 pub fn claim() -> u64 {
@@ -193,7 +193,7 @@ fn many_segments_with_a_thousand_descriptors() {
     serves_every_segment(&node, segments, 0);
     let per_segment = node.written_memory().saturating_sub(idle) / (TOPICS * segments) as u64;
     println!("{per_segment} bytes of memory a segment");
-    assert!(per_segment < BYTES_A_SEGMENT_MAX, "{per_segment} bytes a segment");
+    assert!(per_segment < BYTES_PER_SEGMENT_MAX, "{per_segment} bytes a segment");
 
     // Deletion covers all of these segments.
     let folder = setup.data.join(format!("{}-0", topic(0)));

@@ -34,7 +34,7 @@ const COMPLETE: [&str; 20] = [
 
 /// An invalid command line, Ottla's error message, and the exit code and start of the output of
 /// Kafka's tool. A leading `!` means standard error.
-const MISTAKES: [(&str, &str, i32, &str); 14] = [
+const INVALID_COMMANDS: [(&str, &str, i32, &str); 14] = [
     (
         "topics @ --create",
         "Missing required argument --topic",
@@ -161,7 +161,7 @@ fn mistakes_are_one_line_and_stay_as_they_are_for_scripts() {
     let node = setup.start();
     Client::to(node.address).create_topic("there", 1, &[]);
     let address = node.address.to_string();
-    for (line, reason, code, apache) in MISTAKES {
+    for (line, reason, code, apache) in INVALID_COMMANDS {
         assert_plain(line, &ended(spawn("ottla", line, &address)), reason);
         let output = ended(spawn("apache", line, &address));
         let (said, beginning) = match apache.strip_prefix('!') {

@@ -4,7 +4,7 @@
 use std::fs;
 
 use crate::harness::client::Client;
-use crate::harness::disk::OwnDisk;
+use crate::harness::disk::PrivateDisk;
 use crate::harness::node::{Node, Setup};
 use crate::harness::wait::until;
 
@@ -80,7 +80,7 @@ fn a_file_that_may_not_grow_stops_its_partition_alone() {
 #[test]
 fn a_full_disk_refuses_records_and_loses_none() {
     let setup = Setup::new();
-    let Some(disk) = OwnDisk::small(&setup.data, 32) else {
+    let Some(disk) = PrivateDisk::small(&setup.data, 32) else {
         println!("skipped: this system lets nobody mount a small file system (unshare, mount)");
         return;
     };
@@ -116,7 +116,7 @@ fn a_full_disk_refuses_records_and_loses_none() {
 #[test]
 fn a_full_disk_does_not_end_the_node() {
     let setup = Setup::new();
-    let Some(disk) = OwnDisk::small(&setup.data, 32) else {
+    let Some(disk) = PrivateDisk::small(&setup.data, 32) else {
         println!("skipped: this system lets nobody mount a small file system (unshare, mount)");
         return;
     };

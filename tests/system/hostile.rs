@@ -18,7 +18,7 @@ use ottla_wire::records::{BatchBuilder, BatchOptions, Compression, CompressionTy
 use crate::harness::client::{Client, batch, fetch_request, framed, now_ms, produce_request};
 use crate::harness::node::{Node, Setup};
 use crate::harness::random::Random;
-use crate::harness::wait::{PATIENCE, until_true};
+use crate::harness::wait::{WAIT_TIMEOUT, until_true};
 
 const MEGABYTE: u64 = 1 << 20;
 
@@ -309,7 +309,7 @@ fn good(random: &mut Random) -> Vec<u8> {
 
 /// A batch of a few kilobytes that holds gigabytes when it is decompressed.
 #[test]
-fn batches_that_grow_without_end() {
+fn decompression_bombs_use_bounded_memory() {
     let mut victim = Victim::new(Setup::new());
     victim.neighbour.create_topic("bombed", 1, &[("compression.type", "gzip")]);
     for kind in [CompressionType::Gzip, CompressionType::Lz4, CompressionType::Zstd] {
@@ -335,7 +335,7 @@ fn batches_that_grow_without_end() {
 
 /// Four request bytes can ask for kilobytes of offset metadata, or for all metadata of a topic.
 #[test]
-fn one_thing_named_without_end() {
+fn repeated_entries_use_bounded_memory() {
     let mut victim = Victim::new(Setup::new());
     victim.commits("g");
     let before = victim.node.memory();
@@ -404,13 +404,13 @@ fn as_many_names_as_fit() {
     ] {
         let mut client = Client::to(victim.address());
         // Other tests share the cores, so the limit that matters is the one on CPU time.
-        client.stream.set_read_timeout(Some(5 * PATIENCE)).expect("an open connection");
+        client.stream.set_read_timeout(Some(5 * WAIT_TIMEOUT)).expect("an open connection");
         let before = victim.node.cpu_time();
         client.stream.write_all(&frame(api, version, &body)).expect("sent");
         let answer = client.receive_frame().expect("an answer in time");
         assert_eq!(&answer[..4], [0, 0, 0, 7], "{api}");
         let used = victim.node.cpu_time().saturating_sub(before);
-        assert!(used < PATIENCE, "{api} took {used:?} of CPU time");
+        assert!(used < WAIT_TIMEOUT, "{api} took {used:?} of CPU time");
         victim.still_serves();
     }
     victim.ends_well();
@@ -419,7 +419,7 @@ fn as_many_names_as_fit() {
 /// Neither a flood of bad requests nor very long names can fill the disk with log lines, or forge a
 /// log line.
 #[test]
-fn lines_without_end() {
+fn clients_cannot_flood_or_forge_log_lines() {
     let victim = Victim::new(Setup::new());
     const TIMES: u32 = 3_000;
     for _ in 0..TIMES {

@@ -15,7 +15,7 @@ use ottla_wire::messages::{
 use crate::connections::from;
 use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup};
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"secret\" \
                      user_bob=\"secret\";";
@@ -120,7 +120,7 @@ fn clients_that_do_not_log_in_leave_room_for_others() {
     waiting.stream.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
     assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "answered over the limit");
     drop(idle);
-    waiting.stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    waiting.stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
     waiting.receive::<ApiVersionsRequest>(0).expect("answered once there is room");
     node.stop();
 }

@@ -23,7 +23,7 @@ use ottla_client::{
 
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::records::{self, at, text};
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 const TOPIC: &str = "jobs";
 const LETTERS: &str = "dlq.jobs";
@@ -94,7 +94,7 @@ async fn order_and_dead_letters_outlast_a_leader_and_letters_go_back_once() {
     let mut is_killed = false;
     let begun = Instant::now();
     while seen.len() < JOBS || dead_letters(&cluster).await != bad {
-        assert!(begun.elapsed() < 2 * PATIENCE, "only these jobs have come: {seen:?}");
+        assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "only these jobs have come: {seen:?}");
         let records = member.poll(Duration::from_millis(100)).await.expect("records");
         let keys: BTreeSet<_> = records.iter().map(|record| record.key.clone()).collect();
         assert_eq!(keys.len(), records.len(), "a key has one record out");
@@ -128,5 +128,5 @@ async fn order_and_dead_letters_outlast_a_leader_and_letters_go_back_once() {
         let original = &all[job_of(record)];
         assert_eq!((&record.key, &record.headers), (&original.key, &original.headers));
     }
-    member.close(PATIENCE).await.expect("closed");
+    member.close(WAIT_TIMEOUT).await.expect("closed");
 }

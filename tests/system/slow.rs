@@ -12,7 +12,7 @@ use crate::harness::node::Setup;
 const MEGABYTE: u64 = 1 << 20;
 
 #[test]
-fn connections_that_say_nothing_or_half_a_thing_are_closed_when_idle() {
+fn idle_and_stalled_connections_are_closed() {
     let setup = Setup::new().set("connections.max.idle.ms", 1000);
     let node = setup.start();
     let whole = framed(&ApiVersionsRequest::default(), 0, 1);
@@ -106,7 +106,7 @@ fn long_polls_do_not_keep_others_out_of_memory() {
 
 /// A client that requests a lot of data and never reads it.
 #[test]
-fn answers_that_nobody_takes_are_given_up() {
+fn unread_responses_time_out() {
     let setup = Setup::new().set("connections.max.idle.ms", 2000);
     let node = setup.start();
     let mut client = Client::to(node.address);

@@ -22,7 +22,7 @@ fn directory(replicas: &[ReplicaState], id: i32) -> Option<Uuid> {
 pub fn add(cluster: &Cluster, id: i32) {
     let file = cluster.file(id);
     // This is rejected until the node has caught up.
-    cluster.tool_in_time(id, "metadata-quorum", &["--command-config", &file, "add-controller"]);
+    cluster.retry_tool(id, "metadata-quorum", &["--command-config", &file, "add-controller"]);
     assert!(directory(&cluster.quorum().current_voters, id).is_some(), "{:?}", cluster.quorum());
 }
 

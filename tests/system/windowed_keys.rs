@@ -16,7 +16,7 @@ const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
 /// The command as it appears in tutorials.
 const COMMAND: &str = r"bin/kafka-console-consumer.sh --bootstrap-server localhost:9092 --topic os-check --from-beginning --property value.deserializer=org.apache.kafka.common.serialization.LongDeserializer --property print.key=true --property key.deserializer=org.apache.kafka.streams.kstream.TimeWindowedDeserializer --property key.deserializer.default.windowed.key.serde.inner=org.apache.kafka.common.serialization.Serdes\$StringSerde";
 const WINDOW_MS: i64 = 2_000;
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Killed when dropped.
 struct Consumer(Child);
@@ -69,7 +69,7 @@ fn console_consumer_prints_windowed_counts() {
         output.lines().map_while(Result::ok).try_for_each(|line| printed.send(line))
     });
     // The script prints the deprecation warning to standard output, as Kafka's does.
-    let deprecated = lines.recv_timeout(PATIENCE).expect("a line");
+    let deprecated = lines.recv_timeout(WAIT_TIMEOUT).expect("a line");
     assert!(deprecated.starts_with("Option --property is deprecated"), "{deprecated}");
     for (system, start, count) in [
         ("linux", start, 1),
@@ -79,9 +79,9 @@ fn console_consumer_prints_windowed_counts() {
     ] {
         // The serialized key has no window end, and the command sets no window size.
         let expected = format!("[{system}@{start}/{}]\t{count}", i64::MAX);
-        assert_eq!(lines.recv_timeout(PATIENCE).as_ref(), Ok(&expected));
+        assert_eq!(lines.recv_timeout(WAIT_TIMEOUT).as_ref(), Ok(&expected));
     }
-    runtime.block_on(counting.close(PATIENCE));
+    runtime.block_on(counting.close(WAIT_TIMEOUT));
 }
 
 async fn write(address: &str, records: &[(&str, i64)]) {

@@ -3,7 +3,7 @@
 use std::net::SocketAddrV4;
 
 use crate::harness::node::Setup;
-use crate::harness::own_network::{OwnNetwork, Place};
+use crate::harness::own_network::{Place, PrivateNetwork};
 use crate::harness::part::Part;
 use crate::harness::tools::Tools;
 use crate::harness::wait::until_true;
@@ -89,7 +89,7 @@ fn workers_whose_group_does_not_answer_stop_their_tasks_and_go_on_with_it() {
 }
 
 #[test]
-fn mistakes_do_not_tell_the_values_of_variables() {
+fn errors_do_not_reveal_variable_values() {
     let setup = Setup::new();
     let _node = setup.start();
     let provider = "org.apache.kafka.common.config.provider.EnvVarConfigProvider";
@@ -119,7 +119,7 @@ fn mistakes_do_not_tell_the_values_of_variables() {
 #[test]
 fn workers_that_other_machines_reach_give_away_named_files_alone() {
     let test = "workers::workers_that_other_machines_reach_give_away_named_files_alone";
-    let Place::Own(_network) = OwnNetwork::enter(test) else { return };
+    let Place::Own(_network) = PrivateNetwork::enter(test) else { return };
     let setup = Setup::new().set("group.initial.rebalance.delay.ms", 0);
     let _node = setup.start();
     let shared = setup.folder().join("shared");

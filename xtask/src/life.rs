@@ -11,7 +11,7 @@ use tooling::{linted, target_folder};
 const TEST: &str = "life::results";
 
 /// Commit of the last release.
-const RELEASE_BEFORE: &str = "aa91d491";
+const PREVIOUS_RELEASE: &str = "aa91d491";
 
 /// Runs of at least this length always start with an upgrade.
 const LONG_MINUTES: f64 = 30.0;
@@ -49,7 +49,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         command.env("OTTLA_TEST_EVENT", only);
     }
     if options.upgrade || options.minutes >= LONG_MINUTES {
-        command.env("OTTLA_TEST_BEFORE", release_before(root)?);
+        command.env("OTTLA_TEST_BEFORE", previous_release(root)?);
     }
     if !command.status().context("cannot run cargo")?.success() {
         bail!("results are not those that follow from the input");
@@ -58,19 +58,19 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
 }
 
 /// Returns the binary of the last release, building it on first use.
-fn release_before(root: &Path) -> Result<PathBuf> {
+fn previous_release(root: &Path) -> Result<PathBuf> {
     let folder = target_folder(root).join("releases");
-    let binary = folder.join(format!("ottla-{RELEASE_BEFORE}"));
+    let binary = folder.join(format!("ottla-{PREVIOUS_RELEASE}"));
     if binary.exists() {
         return Ok(binary);
     }
-    println!("== build of the last release, {RELEASE_BEFORE}");
+    println!("== build of the last release, {PREVIOUS_RELEASE}");
     let source = folder.join("source");
     let build = folder.join("build");
     fs::create_dir_all(&source)?;
     let archive = folder.join("source.tar");
     let mut git = Command::new("git");
-    git.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(RELEASE_BEFORE);
+    git.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(PREVIOUS_RELEASE);
     succeed(&mut git)?;
     succeed(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&source))?;
     let mut cargo = Command::new("cargo");

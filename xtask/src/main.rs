@@ -142,12 +142,12 @@ fn run_unix_verb(root: &std::path::Path, verb: UnixVerb, words: &[OsString]) -> 
         UnixVerb::Soak(options) => soak::run(root, &options),
         UnixVerb::Test(options) => test::run(root, &options),
         UnixVerb::Clients(options) => clients::run(root, &options),
-        UnixVerb::Bench(_) => programs::become_program(root, programs::BENCH, &words[1..]),
+        UnixVerb::Bench(_) => programs::exec_program(root, programs::BENCH, &words[1..]),
         UnixVerb::Conformance(_)
         | UnixVerb::Differ(_)
         | UnixVerb::Drill(_)
         | UnixVerb::Streams(_)
         | UnixVerb::Nginx(_)
-        | UnixVerb::Pipeline(_) => programs::become_program(root, programs::JUDGES, &words[1..]),
+        | UnixVerb::Pipeline(_) => programs::exec_program(root, programs::JUDGES, &words[1..]),
     }
 }

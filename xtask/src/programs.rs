@@ -38,7 +38,7 @@ pub fn build(root: &Path, program: Program) -> Result<PathBuf> {
 }
 
 /// Replaces this process with `program`, passing the subcommand and its arguments.
-pub fn become_program(root: &Path, program: Program, words: &[OsString]) -> Result<()> {
+pub fn exec_program(root: &Path, program: Program, words: &[OsString]) -> Result<()> {
     let binary = build(root, program)?;
     let error = Command::new(&binary).args(words).exec();
     Err(error).with_context(|| format!("cannot run {}", binary.display()))

@@ -3,7 +3,7 @@
 //! Every consumer reads all partitions from the latest offset and uses a fetch session, as real
 //! consumers do.
 
-use crate::lanes::{Lane, Watch, open};
+use crate::lanes::{LoadConnection, Watch, open};
 use crate::peer::{Peer, encoded};
 use crate::template::now_ns;
 use anyhow::{Context, Result, ensure};
@@ -132,7 +132,7 @@ impl Consumer {
     fn ask(
         &self,
         options: &Options,
-        lane: &mut Lane,
+        lane: &mut LoadConnection,
         moved: impl IntoIterator<Item = i32>,
     ) -> Result<()> {
         let mut partitions = Vec::new();

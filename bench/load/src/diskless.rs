@@ -1,7 +1,7 @@
 //! Simulated brokers without storage. They heartbeat to the controller and lead partitions that
 //! exist only in the metadata, so one machine can measure the cost of a million partitions.
 
-use crate::peer::{CLIENT_ID, PATIENCE, Peer};
+use crate::peer::{CLIENT_ID, Peer, RESPONSE_TIMEOUT};
 use anyhow::{Context, Result, ensure};
 use ottla_wire::messages::broker_registration_request::{Feature, Listener};
 use ottla_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
@@ -97,7 +97,7 @@ pub fn await_lost(options: &Lost) -> Result<Value> {
     for address in &options.bootstrap {
         let mut peer = Peer::connect(address)?;
         while peer.call(&request, 12)?.brokers.iter().any(|node| node.node_id == options.node) {
-            ensure!(begun.elapsed() < PATIENCE, "node {} is still there", options.node);
+            ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "node {} is still there", options.node);
             thread::sleep(PAUSE);
         }
     }
@@ -172,14 +172,14 @@ impl Broker {
             match ErrorCode::from_code(answer.error_code) {
                 ErrorCode::None => break answer.broker_epoch,
                 // The previous incarnation's session has not expired yet.
-                ErrorCode::DuplicateBrokerRegistration if begun.elapsed() < PATIENCE => {
+                ErrorCode::DuplicateBrokerRegistration if begun.elapsed() < RESPONSE_TIMEOUT => {
                     thread::sleep(PAUSE);
                 }
                 code => anyhow::bail!("broker {id} is refused: {code:?}"),
             }
         };
         while heartbeat(&mut peer, id, epoch)?.is_fenced {
-            ensure!(begun.elapsed() < PATIENCE, "broker {id} stays fenced");
+            ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "broker {id} stays fenced");
             thread::sleep(PAUSE);
         }
         let is_over = Arc::<AtomicBool>::default();

@@ -13,17 +13,17 @@ const EVENTS_MAX: usize = 256;
 
 /// A connection and its partially received response.
 #[derive(Debug)]
-pub struct Lane {
+pub struct LoadConnection {
     pub stream: TcpStream,
     pub received: Vec<u8>,
 }
 
 /// Opens connections.
-pub fn open(bootstrap: &str, count: usize) -> Result<Vec<Lane>> {
+pub fn open(bootstrap: &str, count: usize) -> Result<Vec<LoadConnection>> {
     let lane = |_| {
         let stream = TcpStream::connect(bootstrap).context("cannot connect")?;
         stream.set_nodelay(true)?;
-        Ok(Lane { stream, received: Vec::new() })
+        Ok(LoadConnection { stream, received: Vec::new() })
     };
     (0..count).map(lane).collect()
 }
@@ -36,7 +36,7 @@ pub struct Watch {
 
 impl Watch {
     /// Registers the connections, which are identified by their index.
-    pub fn new(lanes: &[Lane]) -> Result<Watch> {
+    pub fn new(lanes: &[LoadConnection]) -> Result<Watch> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         for (place, lane) in lanes.iter().enumerate() {
             let data = epoll::EventData::new_u64(place as u64);
@@ -45,10 +45,10 @@ impl Watch {
         Ok(Watch { epoll, events: Vec::with_capacity(EVENTS_MAX) })
     }
 
-    /// Waits up to `patience` and returns the indexes of the readable connections.
-    pub fn ready(&mut self, patience: Duration) -> Result<Vec<usize>> {
+    /// Waits up to `max_wait` and returns the indexes of the readable connections.
+    pub fn ready(&mut self, max_wait: Duration) -> Result<Vec<usize>> {
         self.events.clear();
-        let timeout = Timespec::try_from(patience)?;
+        let timeout = Timespec::try_from(max_wait)?;
         match epoll::wait(&self.epoll, spare_capacity(&mut self.events), Some(&timeout)) {
             Ok(_) => {}
             Err(rustix::io::Errno::INTR) => return Ok(Vec::new()),
@@ -59,7 +59,7 @@ impl Watch {
     }
 }
 
-impl Lane {
+impl LoadConnection {
     /// Reads the available bytes, blocking if there are none.
     pub fn read(&mut self, scratch: &mut [u8]) -> Result<()> {
         let count = self.stream.read(scratch)?;

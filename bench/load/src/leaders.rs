@@ -1,6 +1,6 @@
 //! Looks up the leaders of a topic's partitions on any node of a cluster.
 
-use crate::peer::{PATIENCE, Peer};
+use crate::peer::{Peer, RESPONSE_TIMEOUT};
 use crate::template::now_ns;
 use anyhow::{Context, Result, ensure};
 use ottla_wire::messages::MetadataRequest;
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 const METADATA_VERSION: i16 = 12;
 /// Timeout after which the connection to an unresponsive node is abandoned.
-const NODE_PATIENCE: Duration = Duration::from_millis(500);
+const NODE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Interval between metadata requests.
 pub const PAUSE: Duration = Duration::from_millis(10);
 
@@ -67,7 +67,7 @@ pub fn ask(
 
 /// Connects with a short timeout, because the node may stop responding.
 pub fn connect(address: &str) -> Result<Peer> {
-    Peer::connect_within(address, NODE_PATIENCE)
+    Peer::connect_within(address, NODE_TIMEOUT)
 }
 
 /// Waits until every node reports a leader and enough in-sync replicas for each partition.
@@ -86,7 +86,10 @@ pub fn wait(options: &Awaiting) -> Result<Value> {
             if matches!(count, Ok(count) if count == options.partitions) {
                 break;
             }
-            ensure!(begun.elapsed() < 3 * PATIENCE, "not all partitions are ready: {count:?}");
+            ensure!(
+                begun.elapsed() < 3 * RESPONSE_TIMEOUT,
+                "not all partitions are ready: {count:?}"
+            );
             thread::sleep(PAUSE);
         }
     }

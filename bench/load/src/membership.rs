@@ -1,6 +1,6 @@
 //! Finds coordinators, waits until they are ready, and joins groups.
 
-use crate::peer::{PATIENCE, Peer};
+use crate::peer::{Peer, RESPONSE_TIMEOUT};
 use anyhow::{Context, Result, bail, ensure};
 use clap::ValueEnum;
 use ottla_wire::ErrorCode;
@@ -66,7 +66,7 @@ pub fn ask<R: Request>(
     version: i16,
     code: impl Fn(&R::Response) -> i16,
 ) -> Result<R::Response> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + RESPONSE_TIMEOUT;
     loop {
         let response = peer.call(request, version)?;
         match ErrorCode::try_from_code(code(&response)) {
@@ -79,7 +79,7 @@ pub fn ask<R: Request>(
             ) => thread::sleep(PAUSE),
             refused => bail!("{:?} is refused: {refused:?}", R::API_KEY),
         }
-        ensure!(Instant::now() < deadline, "no coordinator within {PATIENCE:?}");
+        ensure!(Instant::now() < deadline, "no coordinator within {RESPONSE_TIMEOUT:?}");
     }
 }
 

@@ -2,7 +2,7 @@
 //! after a restart.
 
 use crate::membership::{Kind, ask, find, for_each};
-use crate::peer::{PATIENCE, Peer};
+use crate::peer::{Peer, RESPONSE_TIMEOUT};
 use crate::template::now_ns;
 use anyhow::{Context, Result, bail, ensure};
 use ottla_java::order::HashCode;
@@ -80,9 +80,9 @@ pub fn commit_request(group: &str, topic: &str, partitions: i32) -> OffsetCommit
 pub fn commit(options: &Committing) -> Result<Value> {
     let mut names = names_together(options.groups);
     let last = names.last().context("a group")?.clone();
-    let place = place_of(&last);
+    let place = offsets_partition(&last);
     let mut elsewhere = (0..).map(|number: u64| format!("alone-{number}"));
-    let alone = elsewhere.find(|name| place_of(name) != place).context("a name")?;
+    let alone = elsewhere.find(|name| offsets_partition(name) != place).context("a name")?;
     names.push(alone.clone());
     for_each(&options.bootstrap, options.connections, &names, |peer, group| {
         find(peer, Kind::Group, group)?;
@@ -106,7 +106,7 @@ pub fn wait(options: &Awaiting) -> Result<Value> {
         }]),
         ..OffsetFetchRequest::default()
     };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + RESPONSE_TIMEOUT;
     let mut peer = None;
     loop {
         match told(&mut peer, &options.bootstrap, &request) {
@@ -115,7 +115,11 @@ pub fn wait(options: &Awaiting) -> Result<Value> {
             Ok(None) => {}
             Err(_) => peer = None,
         }
-        ensure!(Instant::now() < deadline, "{} is not loaded within {PATIENCE:?}", options.group);
+        ensure!(
+            Instant::now() < deadline,
+            "{} is not loaded within {RESPONSE_TIMEOUT:?}",
+            options.group
+        );
         thread::sleep(PAUSE);
     }
 }
@@ -138,12 +142,12 @@ fn told(
 /// Returns group names that all map to the same partition.
 fn names_together(count: usize) -> Vec<String> {
     let all = (0..).map(|number: u64| format!("group-of-consumers-{number}"));
-    let place = place_of("group-of-consumers-0");
-    all.filter(|name| place_of(name) == place).take(count).collect()
+    let place = offsets_partition("group-of-consumers-0");
+    all.filter(|name| offsets_partition(name) == place).take(count).collect()
 }
 
 /// Returns the `__consumer_offsets` partition of a group, based on the Java hash code of its name.
-fn place_of(group: &str) -> i32 {
+fn offsets_partition(group: &str) -> i32 {
     // `i32::MIN` has no absolute value and maps to zero.
     group.hash_code().checked_abs().unwrap_or(0) % OFFSETS_PARTITIONS
 }
@@ -155,10 +159,12 @@ mod tests {
     #[test]
     fn groups_lie_where_kafka_puts_them() {
         // "group".hashCode() is 98629247.
-        assert_eq!(place_of("group"), 98_629_247 % 50);
-        assert_eq!(place_of(""), 0);
+        assert_eq!(offsets_partition("group"), 98_629_247 % 50);
+        assert_eq!(offsets_partition(""), 0);
         let together = names_together(20);
         assert_eq!(together.len(), 20);
-        assert!(together.iter().all(|name| place_of(name) == place_of(&together[0])));
+        assert!(
+            together.iter().all(|name| offsets_partition(name) == offsets_partition(&together[0]))
+        );
     }
 }

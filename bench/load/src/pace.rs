@@ -4,8 +4,8 @@
 //! `start + n / rate`, and `n` is its correlation ID, so the response alone is enough to compute
 //! the latency.
 
-use crate::lanes::{Lane, Watch};
-use crate::peer::PATIENCE;
+use crate::lanes::{LoadConnection, Watch};
+use crate::peer::RESPONSE_TIMEOUT;
 use crate::template::now_ns;
 use anyhow::{Result, bail};
 use hdrhistogram::Histogram;
@@ -39,13 +39,13 @@ pub trait Frames: Send {
 
 /// Latencies and counts of a run.
 #[derive(Debug)]
-pub struct Seen {
+pub struct RunStats {
     pub requests: u64,
     pub latencies: Histogram<u64>,
     pub seconds: f64,
 }
 
-impl Seen {
+impl RunStats {
     /// Returns the measurements that all reports include.
     pub fn report(&self) -> Value {
         let latency = |quantile| self.latencies.value_at_quantile(quantile) as f64 / 1000.0;
@@ -69,10 +69,10 @@ pub fn histogram() -> Result<Histogram<u64>> {
 /// a response without its length prefix, and returns its correlation ID.
 pub fn open_loop(
     pace: &Pace,
-    mut lanes: Vec<Lane>,
+    mut lanes: Vec<LoadConnection>,
     mut frames: impl Frames,
     check: impl Fn(&[u8]) -> Result<u32>,
-) -> Result<Seen> {
+) -> Result<RunStats> {
     let mut streams = Vec::new();
     for lane in &lanes {
         streams.push(lane.stream.try_clone()?);
@@ -102,7 +102,7 @@ pub fn open_loop(
             Ok(())
         });
         while answered < due_all {
-            let places = watch.ready(PATIENCE)?;
+            let places = watch.ready(RESPONSE_TIMEOUT)?;
             if places.is_empty() || sender.is_finished() && sent.load(Ordering::Acquire) < due_all {
                 bail!("{answered} of {due_all} requests were answered");
             }
@@ -121,5 +121,5 @@ pub fn open_loop(
         sender.join().unwrap_or_else(|_| bail!("the sender panicked"))
     })?;
     let seconds = now_ns().saturating_sub(start_ns) as f64 / 1e9;
-    Ok(Seen { requests: answered, latencies, seconds })
+    Ok(RunStats { requests: answered, latencies, seconds })
 }

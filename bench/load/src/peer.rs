@@ -14,7 +14,7 @@ use std::time::Duration;
 pub const CLIENT_ID: &str = "ottla-load";
 
 /// Timeout after which an unresponsive server is considered stuck.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A connection to the server.
 #[derive(Debug)]
@@ -28,16 +28,16 @@ impl Peer {
     pub fn connect(bootstrap: &str) -> Result<Peer> {
         let stream = TcpStream::connect(bootstrap).with_context(|| bootstrap.to_owned())?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
         Ok(Peer { stream, next_id: 0 })
     }
 
     /// Connects with a custom timeout, for a node that may be down or unresponsive.
-    pub fn connect_within(address: &str, patience: Duration) -> Result<Peer> {
+    pub fn connect_within(address: &str, io_timeout: Duration) -> Result<Peer> {
         let resolved = address.to_socket_addrs()?.next().with_context(|| address.to_owned())?;
-        let stream = TcpStream::connect_timeout(&resolved, patience)?;
+        let stream = TcpStream::connect_timeout(&resolved, io_timeout)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(patience))?;
+        stream.set_read_timeout(Some(io_timeout))?;
         Ok(Peer { stream, next_id: 0 })
     }
 

@@ -1,8 +1,8 @@
 //! Produces as fast as responses arrive (closed loop) or at a fixed rate (open loop).
 
-use crate::lanes::{Lane, Watch, open};
-use crate::pace::{Frames, Pace, SCRATCH_BYTES, Seen, histogram, open_loop};
-use crate::peer::PATIENCE;
+use crate::lanes::{LoadConnection, Watch, open};
+use crate::pace::{Frames, Pace, RunStats, SCRATCH_BYTES, histogram, open_loop};
+use crate::peer::RESPONSE_TIMEOUT;
 use crate::template::{Shape, Template, now_ns};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -84,7 +84,7 @@ fn check(options: &Options, frame: &[u8]) -> Result<u32> {
     Ok(u32::from_be_bytes(*id))
 }
 
-fn closed(options: &Options, mut lanes: Vec<Lane>) -> Result<Seen> {
+fn closed(options: &Options, mut lanes: Vec<LoadConnection>) -> Result<RunStats> {
     let mut frames = Produced::new(options)?;
     let mut watch = Watch::new(&lanes)?;
     let mut scratch = vec![0; SCRATCH_BYTES];
@@ -108,8 +108,8 @@ fn closed(options: &Options, mut lanes: Vec<Lane>) -> Result<Seen> {
     }
     let mut answered = 0;
     while answered < sent_at.len() as u64 {
-        let places = watch.ready(PATIENCE)?;
-        ensure!(!places.is_empty(), "no answer within {PATIENCE:?}");
+        let places = watch.ready(RESPONSE_TIMEOUT)?;
+        ensure!(!places.is_empty(), "no answer within {RESPONSE_TIMEOUT:?}");
         for place in places {
             let lane = &mut lanes[place];
             lane.read(&mut scratch)?;
@@ -128,5 +128,5 @@ fn closed(options: &Options, mut lanes: Vec<Lane>) -> Result<Seen> {
             }
         }
     }
-    Ok(Seen { requests: answered, latencies, seconds: begun.elapsed().as_secs_f64() })
+    Ok(RunStats { requests: answered, latencies, seconds: begun.elapsed().as_secs_f64() })
 }

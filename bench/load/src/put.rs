@@ -1,6 +1,6 @@
 //! Writes objects to object storage sequentially, as the journal of diskless topics does.
 
-use crate::pace::{Seen, histogram};
+use crate::pace::{RunStats, histogram};
 use crate::template::now_ns;
 use anyhow::Result;
 use bytes::Bytes;
@@ -39,6 +39,6 @@ pub fn run(options: &Options) -> Result<Value> {
             latencies.saturating_record(u64::try_from(sent.elapsed().as_nanos())?);
         }
         let seconds = begun.elapsed().as_secs_f64();
-        Ok(Seen { requests: options.objects, latencies, seconds }.report())
+        Ok(RunStats { requests: options.objects, latencies, seconds }.report())
     })
 }

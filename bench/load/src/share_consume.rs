@@ -4,7 +4,7 @@
 //! heartbeats are sent, so a run must finish within the session timeout of 45 s.
 
 use crate::leaders::PAUSE;
-use crate::pace::{Seen, histogram};
+use crate::pace::{RunStats, histogram};
 use crate::peer::Peer;
 use crate::share_join::member_id;
 use crate::template::now_ns;
@@ -91,7 +91,7 @@ pub fn run(options: &Options) -> Result<Value> {
         warm_ns: now_ns() + Duration::from_secs_f64(options.warm_up).as_nanos() as u64,
         acquired: AtomicU64::new(0),
     };
-    let mut seen = Seen { requests: 0, latencies: histogram()?, seconds: 0.0 };
+    let mut seen = RunStats { requests: 0, latencies: histogram()?, seconds: 0.0 };
     thread::scope(|scope| {
         let members = members.iter().enumerate();
         let threads: Vec<_> = members

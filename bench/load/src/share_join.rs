@@ -3,7 +3,7 @@
 
 use crate::leaders::PAUSE;
 use crate::membership::{Kind, ask, find};
-use crate::peer::{PATIENCE, Peer};
+use crate::peer::{Peer, RESPONSE_TIMEOUT};
 use anyhow::{Result, ensure};
 use ottla_client::admin::{
     AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind, FeatureUpdate,
@@ -74,7 +74,7 @@ pub fn run(options: &Options) -> Result<Value> {
         if is_shared && before == epochs {
             return Ok(json!({ "topic_id": topic_id, "members": assigned }));
         }
-        ensure!(begun.elapsed() < PATIENCE, "the members have only {assigned:?}");
+        ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "the members have only {assigned:?}");
         thread::sleep(10 * PAUSE);
     }
 }

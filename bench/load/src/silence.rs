@@ -24,8 +24,8 @@ const SHAPE: Shape = Shape { record_bytes: 100, batch_records: 1, codec: Codec::
 /// Pause after an acknowledgment.
 const INTERVAL: Duration = Duration::from_millis(5);
 /// Interval at which a producer that is waiting for a response checks for a new leader.
-const GLANCE: Duration = Duration::from_millis(5);
-const CONNECT_PATIENCE: Duration = Duration::from_millis(200);
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Options of `silence`.
 #[derive(Debug, clap::Args)]
@@ -132,12 +132,12 @@ fn produce(
             thread::sleep(INTERVAL);
             continue;
         };
-        let is_of_use = || Instant::now() < end && leaders.of(partition).as_ref() == Some(leader);
-        match exchange(stream, template.patched(0, index, now_ns()), is_of_use) {
+        let should_wait = || Instant::now() < end && leaders.of(partition).as_ref() == Some(leader);
+        match exchange(stream, template.patched(0, index, now_ns()), should_wait) {
             Ok(true) => {
                 longest = longest.max(last.elapsed());
                 last = Instant::now();
-                records = records + 1;
+                records += 1;
             }
             Ok(false) => {}
             Err(_) => lane = None,
@@ -149,15 +149,15 @@ fn produce(
 
 fn connect(address: &str) -> Result<TcpStream> {
     let address: SocketAddr = address.to_socket_addrs()?.next().context("an address")?;
-    let stream = TcpStream::connect_timeout(&address, CONNECT_PATIENCE)?;
+    let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
     stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(GLANCE))?;
+    stream.set_read_timeout(Some(LEADER_CHECK_INTERVAL))?;
     Ok(stream)
 }
 
-/// Sends a request and waits for the response as long as `is_of_use` holds. Returns whether the
+/// Sends a request and waits for the response as long as `should_wait` holds. Returns whether the
 /// records were accepted.
-fn exchange(stream: &mut TcpStream, frame: &[u8], is_of_use: impl Fn() -> bool) -> Result<bool> {
+fn exchange(stream: &mut TcpStream, frame: &[u8], should_wait: impl Fn() -> bool) -> Result<bool> {
     stream.write_all(frame)?;
     let mut length = [0; 4];
     loop {
@@ -168,7 +168,7 @@ fn exchange(stream: &mut TcpStream, frame: &[u8], is_of_use: impl Fn() -> bool) 
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
             Err(error) => return Err(error.into()),
         }
-        ensure!(is_of_use(), "another node leads");
+        ensure!(should_wait(), "another node leads");
     }
     let mut answer = vec![0; 4 + usize::try_from(u32::from_be_bytes(length))?];
     stream.read_exact(&mut answer)?;

@@ -1,6 +1,6 @@
 //! Creates topics and waits until they accept writes.
 
-use crate::peer::{PATIENCE, Peer};
+use crate::peer::{Peer, RESPONSE_TIMEOUT};
 use crate::template::{Codec, PRODUCE_VERSION, Shape, batch, now_ns};
 use anyhow::{Context, Result, bail, ensure};
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -78,7 +78,7 @@ pub struct AckAll {
 
 /// Retries until a record is acknowledged, and returns that time.
 pub fn first_ack(options: &FirstAck) -> Result<Value> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + RESPONSE_TIMEOUT;
     let mut created = options.existing;
     let shape = Shape { record_bytes: 100, batch_records: 1, codec: Codec::None, acks: 1 };
     let data = vec![PartitionProduceData {
@@ -92,7 +92,7 @@ pub fn first_ack(options: &FirstAck) -> Result<Value> {
             return Ok(json!({ "acked_at_ns": now_ns() }));
         }
         if Instant::now() > deadline {
-            bail!("nothing was acknowledged within {PATIENCE:?}: {tried:?}");
+            bail!("nothing was acknowledged within {RESPONSE_TIMEOUT:?}: {tried:?}");
         }
         thread::sleep(PAUSE);
     }
@@ -190,7 +190,7 @@ pub fn ack_all(options: &AckAll) -> Result<Value> {
     let mut waiting: Vec<i32> = (0..options.partitions).collect();
     let mut peer: Option<Peer> = None;
     while !waiting.is_empty() {
-        if begun.elapsed() > 2 * PATIENCE {
+        if begun.elapsed() > 2 * RESPONSE_TIMEOUT {
             bail!("{} partitions did not acknowledge", waiting.len());
         }
         let mut refused = Vec::new();

@@ -3,7 +3,7 @@
 
 pub mod metadata;
 
-use super::produce::{GIGABYTE, PRODUCERS, records_a_second};
+use super::produce::{GIGABYTE, PRODUCERS, records_per_second};
 use super::server::{Home, Ports, Process, Side};
 use super::suite::{Figures, Suite, number};
 use super::tools::{Running, Tools};
@@ -228,7 +228,7 @@ fn load_replicated(suite: &Suite, trio: &Trio, topic: &str) -> Result<Figures> {
         .collect::<Result<_>>()?;
     let mut records_per_s = 0.0;
     for producer in producers {
-        records_per_s += records_a_second(&producer.output()?)?;
+        records_per_s += records_per_second(&producer.output()?)?;
     }
     trio.await_replicas(&suite.tools, topic, 16)?;
     let cpu = trio.cpu_seconds()? - before;

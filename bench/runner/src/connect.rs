@@ -17,7 +17,7 @@ use super::server::{Home, Process, Side, now_ns};
 use super::suite::Suite;
 use super::tools::Tools;
 
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 const LINE: &str = r#"203.0.113.7 - - [07/Nov/2020:11:22:33 +0800] "GET /page HTTP/1.1" 200 512 "-" "Mozilla/5.0""#;
 /// Kafka's file source can hold back up to one batch of lines at the end of the file.
@@ -29,7 +29,7 @@ pub fn files(suite: &mut Suite) -> Result<()> {
     let node = home.start()?;
     let lines = suite.scaled(2_000_000);
     suite.pairs(&format!("{lines} lines"), |suite, side| {
-        let place = Place::new(&suite.tools)?;
+        let place = PipelineFiles::new(&suite.tools)?;
         place.append(lines)?;
         let (ready_ms, worker) = place.start(&suite.tools, side, node.bootstrap())?;
         let begun = Instant::now();
@@ -48,7 +48,7 @@ pub fn files(suite: &mut Suite) -> Result<()> {
     let rate = 20_000;
     let seconds = suite.seconds(20);
     suite.pairs("20,000 lines a second", |suite, side| {
-        let place = Place::new(&suite.tools)?;
+        let place = PipelineFiles::new(&suite.tools)?;
         let (_, worker) = place.start(&suite.tools, side, node.bootstrap())?;
         let before = worker.cpu_seconds()?;
         let begun = Instant::now();
@@ -71,19 +71,19 @@ pub fn files(suite: &mut Suite) -> Result<()> {
 }
 
 /// The files of one measurement. Its topic and connectors use the same name.
-struct Place {
+struct PipelineFiles {
     folder: PathBuf,
     name: String,
 }
 
-impl Place {
-    fn new(tools: &Tools) -> Result<Place> {
+impl PipelineFiles {
+    fn new(tools: &Tools) -> Result<PipelineFiles> {
         let name = format!("lines-{}", now_ns());
         let folder = tools.folder.join(&name);
         fs::create_dir_all(&folder)?;
         File::create(folder.join("in.txt"))?;
         File::create(folder.join("out.txt"))?;
-        Ok(Place { folder, name })
+        Ok(PipelineFiles { folder, name })
     }
 
     fn append(&self, lines: u64) -> Result<()> {
@@ -102,7 +102,7 @@ impl Place {
     }
 
     fn await_lines(&self, lines: u64, worker: &Process) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while self.lines_out()? < lines {
             worker.resident_mb()?;
             ensure!(Instant::now() < deadline, "{} of {lines} lines came", self.lines_out()?);
@@ -136,7 +136,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for PipelineFiles {
     fn drop(&mut self) {
         // Errors are ignored because the files are in a temporary directory.
         let _ = fs::remove_dir_all(&self.folder);

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-const BEATS_A_SECOND: &str = "10000";
+const HEARTBEATS_PER_SECOND: &str = "10000";
 const WARM_UP_SECONDS: u64 = 20;
 /// Number of partitions in the topic. Each group in G2 commits an offset for all of them.
 const PARTITIONS: u64 = 100;
@@ -18,7 +18,7 @@ const PARTITIONS: u64 = 100;
 const OFFSETS: &str = "10";
 /// Groups per connection. Each first join blocks its connection for
 /// `group.initial.rebalance.delay.ms`.
-const GROUPS_A_CONNECTION: u64 = 10;
+const GROUPS_PER_CONNECTION: u64 = 10;
 /// Time that a server idles before its memory is read.
 const IDLE: Duration = Duration::from_secs(5);
 
@@ -48,7 +48,7 @@ fn beat(suite: &Suite, process: &Process, protocol: &str, seconds: u64) -> Resul
     fs::write(&path, members.to_string())?;
     let path = path.to_str().context("a path in UTF-8")?;
     let seconds = seconds.to_string();
-    let pace = ["--members", path, "--rate", BEATS_A_SECOND, "--seconds", &seconds];
+    let pace = ["--members", path, "--rate", HEARTBEATS_PER_SECOND, "--seconds", &seconds];
     let before = process.cpu_seconds()?;
     let report =
         suite.tools.load(&[&["beat"], &common[..], &pace, &["--warm-up", "1"]].concat())?;
@@ -69,7 +69,7 @@ pub fn memory(suite: &mut Suite) -> Result<()> {
         let process = home.start()?;
         let topic = fresh_topic(suite, &process, PARTITIONS, &[])?;
         let before = process.resident_mb()?;
-        let numbers = [PARTITIONS, groups, ids, groups / GROUPS_A_CONNECTION];
+        let numbers = [PARTITIONS, groups, ids, groups / GROUPS_PER_CONNECTION];
         let [partitions, groups, ids, connections] = numbers.map(|number| number.to_string());
         let report = suite.tools.load(&[
             "gather",

@@ -1,6 +1,6 @@
 //! F1: fetching from the page cache, and tailing a producer. F2: catch-up reads while producing.
 
-use super::produce::{Own, delete_topic, fresh_topic, warm_duo};
+use super::produce::{LoadSettings, delete_topic, fresh_topic, warm_duo};
 use super::server::{Process, Side};
 use super::suite::{Figures, Suite, number};
 use anyhow::Result;
@@ -41,16 +41,16 @@ pub fn filled_with(
     configs: &[&str],
 ) -> Result<String> {
     let topic = fresh_topic(suite, process, PARTITIONS, configs)?;
-    let own = Own {
+    let own = LoadSettings {
         partitions: PARTITIONS,
         batch_records: 16,
         connections: 4,
         in_flight: 5,
-        ..Own::default()
+        ..LoadSettings::default()
     };
     let mut written = 0.0;
     while written < bytes as f64 {
-        let arguments = Own { seconds: 1, ..own.clone() }.arguments(process, &topic);
+        let arguments = LoadSettings { seconds: 1, ..own.clone() }.arguments(process, &topic);
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         written += number(&suite.tools.load(&arguments)?, "bytes")?;
     }
@@ -105,12 +105,12 @@ pub fn read_all_through(
 fn tail(suite: &Suite, process: &Process, consumers: u64) -> Result<Figures> {
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
     let seconds = suite.seconds(10);
-    let own = Own {
+    let own = LoadSettings {
         partitions: PARTITIONS,
         connections: 1,
         rate: 2000,
         seconds: seconds + 1,
-        ..Own::default()
+        ..LoadSettings::default()
     };
     let count = consumers.to_string();
     let partitions = PARTITIONS.to_string();
@@ -171,13 +171,13 @@ fn read_beside_a_producer(
     bytes: u64,
 ) -> Result<Figures> {
     let other = fresh_topic(suite, process, PARTITIONS, &[])?;
-    let own = Own {
+    let own = LoadSettings {
         partitions: PARTITIONS,
         connections: 4,
         batch_records: 16,
         rate: 3000,
         seconds: suite.seconds(12),
-        ..Own::default()
+        ..LoadSettings::default()
     };
     let arguments = own.arguments(process, &other);
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();

@@ -1,6 +1,6 @@
 //! C1: many connections. M1: many partitions. S3: crash recovery with a lot of data.
 
-use super::produce::{Own, delete_topic, fresh_topic, keep, own_load, warm_duo};
+use super::produce::{LoadSettings, delete_topic, fresh_topic, keep, run_load, warm_duo};
 use super::server::{Home, Process};
 use super::suite::{Suite, number};
 use super::tools::Tools;
@@ -13,13 +13,13 @@ pub fn connections(suite: &mut Suite) -> Result<()> {
     let connections = suite.scaled(5000);
     suite.pairs(&format!("{connections} connections"), |suite, side| {
         let process = duo.of(side);
-        let own = Own {
+        let own = LoadSettings {
             connections,
             rate: 10_000,
             record_bytes: 100,
             partitions: 16,
             seconds: suite.seconds(12),
-            ..Own::default()
+            ..LoadSettings::default()
         };
         let topic = fresh_topic(suite, process, own.partitions, &[])?;
         let before = process.resident_mb()?;
@@ -37,8 +37,9 @@ pub fn connections(suite: &mut Suite) -> Result<()> {
         ])
     })?;
     suite.pairs("afterwards, 64 connections", |suite, side| {
-        let own = Own { rate: 10_000, seconds: suite.seconds(6), ..Own::default() };
-        Ok(keep(own_load(suite, duo.of(side), &own)?, &["p99_us", "p999_us"]))
+        let own =
+            LoadSettings { rate: 10_000, seconds: suite.seconds(6), ..LoadSettings::default() };
+        Ok(keep(run_load(suite, duo.of(side), &own)?, &["p99_us", "p999_us"]))
     })
 }
 

@@ -77,7 +77,11 @@ pub fn warm_up(suite: &Suite, duo: &Duo) -> Result<()> {
             Side::Ottla => suite.seconds(4) / 2,
         };
         for batch_records in [1, 16] {
-            own_load(suite, duo.of(side), &Own { batch_records, seconds, ..Own::default() })?;
+            run_load(
+                suite,
+                duo.of(side),
+                &LoadSettings { batch_records, seconds, ..LoadSettings::default() },
+            )?;
         }
     }
     Ok(())
@@ -95,17 +99,17 @@ pub fn batches(suite: &mut Suite) -> Result<()> {
         ("own load, 100 B", 100, 160),
         ("own load, 10 KB", 10_240, 2),
     ] {
-        let own = Own {
+        let own = LoadSettings {
             record_bytes,
             batch_records,
             connections: PRODUCERS,
             in_flight: 5,
             partitions: 16,
             seconds: suite.seconds(6),
-            ..Own::default()
+            ..LoadSettings::default()
         };
         suite.pairs(case, |suite, side| {
-            let all = own_load(suite, duo.of(side), &own)?;
+            let all = run_load(suite, duo.of(side), &own)?;
             Ok(keep(all, &["cpu_s_per_gb", "records_per_s", "p99_us"]))
         })?;
     }
@@ -145,7 +149,7 @@ pub fn load_batches_through(
     }
     let mut records_per_s = 0.0;
     for tool in tools {
-        records_per_s += records_a_second(&tool.output()?)?;
+        records_per_s += records_per_second(&tool.output()?)?;
     }
     let cpu = process.cpu_seconds()? - before;
     delete_topic(suite, process, &topic)?;
@@ -155,7 +159,7 @@ pub fn load_batches_through(
 
 /// Parses records per second from the tool's last line: "1000 records sent, 27027.0 records/sec
 /// (26.39 MB/sec), ...".
-pub fn records_a_second(text: &str) -> Result<f64> {
+pub fn records_per_second(text: &str) -> Result<f64> {
     let line = text.lines().rfind(|line| line.contains("99.9th")).context("a last line")?;
     let part = line.split(',').find(|part| part.contains("records/sec")).context("a rate")?;
     Ok(part.split_whitespace().next().context("a number")?.parse()?)
@@ -163,7 +167,7 @@ pub fn records_a_second(text: &str) -> Result<f64> {
 
 /// Settings for `ottla-load produce`.
 #[derive(Clone, Debug)]
-pub struct Own {
+pub struct LoadSettings {
     pub partitions: u64,
     pub connections: u64,
     pub in_flight: u64,
@@ -175,9 +179,9 @@ pub struct Own {
     pub configs: &'static [&'static str],
 }
 
-impl Default for Own {
-    fn default() -> Own {
-        Own {
+impl Default for LoadSettings {
+    fn default() -> LoadSettings {
+        LoadSettings {
             partitions: 128,
             connections: 64,
             in_flight: 1,
@@ -192,7 +196,7 @@ impl Default for Own {
 }
 
 /// Runs `ottla-load produce` on a new topic.
-pub fn own_load(suite: &Suite, process: &Process, own: &Own) -> Result<Figures> {
+pub fn run_load(suite: &Suite, process: &Process, own: &LoadSettings) -> Result<Figures> {
     let topic = fresh_topic(suite, process, own.partitions, own.configs)?;
     let before = process.cpu_seconds()?;
     let report = suite
@@ -215,7 +219,7 @@ pub fn own_load(suite: &Suite, process: &Process, own: &Own) -> Result<Figures> 
     ])
 }
 
-impl Own {
+impl LoadSettings {
     /// Returns the command-line arguments for `ottla-load`.
     pub fn arguments(&self, process: &Process, topic: &str) -> Vec<String> {
         let mut arguments: Vec<String> =
@@ -251,9 +255,9 @@ pub fn keep(figures: Figures, names: &[&str]) -> Figures {
 /// Runs benchmark P2.
 pub fn single_records(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
-    let own = Own { seconds: suite.seconds(6), ..Own::default() };
+    let own = LoadSettings { seconds: suite.seconds(6), ..LoadSettings::default() };
     suite.pairs("64 producers", |suite, side| {
-        let all = own_load(suite, duo.of(side), &own)?;
+        let all = run_load(suite, duo.of(side), &own)?;
         Ok(keep(all, &["cpu_us_per_request", "requests_per_s", "p50_us", "p99_us", "p999_us"]))
     })
 }
@@ -262,7 +266,7 @@ pub fn single_records(suite: &mut Suite) -> Result<()> {
 pub fn compressed(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     for codec in ["lz4", "zstd"] {
-        let own = Own {
+        let own = LoadSettings {
             codec,
             // lz4 cannot compress random letters, and this count keeps the batch just below 1 MB.
             batch_records: 1000,
@@ -270,10 +274,10 @@ pub fn compressed(suite: &mut Suite) -> Result<()> {
             in_flight: 2,
             partitions: 16,
             seconds: suite.seconds(6),
-            ..Own::default()
+            ..LoadSettings::default()
         };
         suite.pairs(codec, |suite, side| {
-            let all = own_load(suite, duo.of(side), &own)?;
+            let all = run_load(suite, duo.of(side), &own)?;
             Ok(keep(all, &["cpu_s_per_gb", "mb_per_s"]))
         })?;
     }
@@ -283,14 +287,14 @@ pub fn compressed(suite: &mut Suite) -> Result<()> {
 /// P4: latency at fixed fractions of Kafka's maximum throughput on this machine.
 pub fn latency(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
-    let probe = Own { seconds: suite.seconds(10), ..Own::default() };
-    let seen = own_load(suite, duo.of(Side::Kafka), &probe)?;
+    let probe = LoadSettings { seconds: suite.seconds(10), ..LoadSettings::default() };
+    let seen = run_load(suite, duo.of(Side::Kafka), &probe)?;
     let most = seen.iter().find(|(name, _)| *name == "requests_per_s").context("a rate")?.1;
     for percent in [20_u32, 50, 80] {
         let rate = (most * f64::from(percent) / 100.0) as u64;
-        let own = Own { rate, seconds: suite.seconds(30), ..Own::default() };
+        let own = LoadSettings { rate, seconds: suite.seconds(30), ..LoadSettings::default() };
         suite.pairs(&format!("{percent} % of Kafka's most"), |suite, side| {
-            let all = own_load(suite, duo.of(side), &own)?;
+            let all = run_load(suite, duo.of(side), &own)?;
             Ok(keep(all, &["p50_us", "p99_us", "p999_us", "cpu_us_per_request"]))
         })?;
     }

@@ -1,6 +1,6 @@
 //! Q1: a share group drains a backlog, and keeps up with a producer.
 
-use super::produce::{Own, delete_topic, fresh_topic, warm_duo};
+use super::produce::{LoadSettings, delete_topic, fresh_topic, warm_duo};
 use super::server::{Process, Side};
 use super::suite::{Figures, Suite, number};
 use super::tools::Running;
@@ -21,18 +21,18 @@ pub fn share_groups(suite: &mut Suite) -> Result<()> {
     let backlogs = [Backlog(100, 10_000, 500), Backlog(10, 10_000, 10)];
     // So far only the produce path has been warmed up.
     for backlog in backlogs {
-        work_off(suite, duo.of(Side::Kafka), backlog)?;
+        drain_backlog(suite, duo.of(Side::Kafka), backlog)?;
     }
     keep_up(suite, duo.of(Side::Kafka))?;
     for backlog in backlogs {
         let case = format!("backlog, {} records a fetch", backlog.2);
-        suite.pairs(&case, |suite, side| work_off(suite, duo.of(side), backlog))?;
+        suite.pairs(&case, |suite, side| drain_backlog(suite, duo.of(side), backlog))?;
     }
     suite.pairs("behind 5000 records a second", |suite, side| keep_up(suite, duo.of(side)))
 }
 
 /// Measures members that accept existing records until the backlog is drained or the time is up.
-fn work_off(suite: &Suite, process: &Process, backlog: Backlog) -> Result<Figures> {
+fn drain_backlog(suite: &Suite, process: &Process, backlog: Backlog) -> Result<Figures> {
     let Backlog(batch_records, rate, fetch_records) = backlog;
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
     let records = produce(suite, process, &topic, batch_records, suite.scaled(rate))?.to_string();
@@ -75,14 +75,14 @@ fn produce(
     batch_records: u64,
     rate: u64,
 ) -> Result<u64> {
-    let own = Own {
+    let own = LoadSettings {
         partitions: PARTITIONS,
         connections: 4,
         record_bytes: RECORD_BYTES,
         batch_records,
         rate,
         seconds: suite.seconds(SECONDS),
-        ..Own::default()
+        ..LoadSettings::default()
     };
     let arguments = own.arguments(process, topic);
     let report = suite.tools.load(&arguments.iter().map(String::as_str).collect::<Vec<_>>())?;

@@ -99,11 +99,11 @@ impl Results {
         let nothing = Measurement::new(String::new(), String::new(), String::new(), 0, Vec::new());
         let template = Line {
             run: SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs(),
-            commit: said(
+            commit: first_output_line(
                 Command::new("git").args(["rev-parse", "--short", "HEAD"]).current_dir(root),
             ),
             kafka: KAFKA_VERSION.to_owned(),
-            java: said(Command::new("java").arg("--version")),
+            java: first_output_line(Command::new("java").arg("--version")),
             machine: machine()?,
             measurement: nothing,
         };
@@ -291,7 +291,7 @@ fn rounded(value: f64) -> String {
     format!("{value:.digits$}")
 }
 
-fn said(command: &mut Command) -> String {
+fn first_output_line(command: &mut Command) -> String {
     let output = command.output().map(|output| output.stdout).unwrap_or_default();
     String::from_utf8_lossy(&output).lines().next().unwrap_or_default().to_owned()
 }

@@ -14,8 +14,8 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tooling::{CLUSTER_ID, free_port, last_lines, single_kafka};
 
-const START_PATIENCE: Duration = Duration::from_secs(180);
-const STOP_PATIENCE: Duration = Duration::from_secs(180);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(180);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Number of log lines to include in an error.
 const LOG_LINES: usize = 30;
@@ -140,7 +140,7 @@ impl Home {
     /// Starts the server and waits until it accepts connections.
     pub fn start(&mut self) -> Result<Process> {
         let mut process = self.spawn()?;
-        let deadline = Instant::now() + START_PATIENCE;
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
         while TcpStream::connect(&process.bootstrap).is_err() {
             if process.child.try_wait()?.is_some() || Instant::now() > deadline {
                 bail!("the server did not start:\n{}", fs::read_to_string(&process.log)?);
@@ -255,7 +255,7 @@ impl Process {
     /// Sends SIGTERM and waits for the server to exit.
     pub fn stop(mut self) -> Result<()> {
         self.signal("TERM")?;
-        let deadline = Instant::now() + STOP_PATIENCE;
+        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         while self.child.try_wait()?.is_none() {
             ensure!(Instant::now() < deadline, "the server did not end:\n{}", self.log());
             thread::sleep(Duration::from_millis(10));

@@ -2,7 +2,7 @@
 //! diskless topic with direct writes to object storage.
 
 use super::fetch::{filled_with, read_all};
-use super::produce::{Own, delete_topic, keep, own_load};
+use super::produce::{LoadSettings, delete_topic, keep, run_load};
 use super::server::{Home, Process, Side};
 use super::suite::{Suite, number};
 use anyhow::{Context, Result, ensure};
@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tooling::{free_port, minio};
 
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_millis(200);
 
 const SEGMENTS: &str = "segment.bytes=67108864";
@@ -71,7 +71,7 @@ impl Stage {
 }
 
 fn until(what: &str, is_so: impl Fn() -> Result<bool>) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !is_so()? {
         ensure!(Instant::now() < deadline, "waited in vain until {what}");
         thread::sleep(PAUSE);
@@ -109,18 +109,18 @@ pub fn diskless(suite: &mut Suite) -> Result<()> {
         ("2,000 requests of 1 KB a second", 2000, 1, 16),
         ("1,000 requests of 16 KB a second", 1000, 16, 16),
     ] {
-        let own = Own {
+        let own = LoadSettings {
             rate,
             batch_records,
             connections,
             partitions: 16,
             seconds: suite.seconds(10),
             configs: &["ottla.diskless.enable=true"],
-            ..Own::default()
+            ..LoadSettings::default()
         };
         suite.compare(case, ["diskless", "the store alone"], |suite, side| {
             if side == "diskless" {
-                return Ok(keep(own_load(suite, &stage.node, &own)?, &["p50_us", "p99_us"]));
+                return Ok(keep(run_load(suite, &stage.node, &own)?, &["p50_us", "p99_us"]));
             }
             let bytes = own.record_bytes * batch_records * rate.div_ceil(UPLOADS_PER_S);
             let report = stage.put(suite, bytes, suite.scaled(500))?;

@@ -18,7 +18,7 @@ const MINUTES_MS: u128 = 60_000;
 /// Percentage of the input that is not measured, to let the JVM's JIT compiler warm up.
 const WARM_PERCENT: i64 = 30;
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
-const PATIENCE: Duration = Duration::from_secs(900);
+const TIMEOUT: Duration = Duration::from_secs(900);
 /// The options of `kafka-run-class.sh`, with twice its heap size.
 const JVM_OPTIONS: [&str; 6] = [
     "-Xmx512M",
@@ -250,7 +250,7 @@ impl Running {
     }
 
     pub(super) fn wait(&mut self, is_there: impl Fn(&Running) -> Result<bool>) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !is_there(self)? {
             let runs = self.child.try_wait()?.is_none();
             ensure!(runs && Instant::now() < deadline, "{} has stopped:\n{}", self.id, self.log()?);

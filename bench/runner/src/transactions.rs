@@ -1,6 +1,6 @@
 //! T1: the overhead of transactions that commit every 100 ms.
 
-use super::produce::{delete_topic, fresh_topic, records_a_second, warm_duo};
+use super::produce::{delete_topic, fresh_topic, records_per_second, warm_duo};
 use super::server::Process;
 use super::suite::Suite;
 use anyhow::Result;
@@ -33,5 +33,5 @@ fn produced(suite: &Suite, process: &Process, more: &[&str]) -> Result<f64> {
     let class = "org.apache.kafka.tools.ProducerPerformance";
     let text = suite.tools.spawn_kafka_tool(class, &arguments)?.output()?;
     delete_topic(suite, process, &topic)?;
-    records_a_second(&text)
+    records_per_second(&text)
 }

@@ -17,7 +17,7 @@ use ottla_group_coordinator::{DeletedTopic, TopicChanges};
 use ottla_metadata::config::{BrokerValues, idle_values};
 use ottla_metadata::version::TRANSACTION_VERSION;
 use ottla_metadata::{
-    Changes, ConfigResource, MetadataDelta, MetadataImage, ResourceType, TopicFate,
+    Changes, ConfigResource, MetadataDelta, MetadataImage, ResourceType, TopicChangeKind,
 };
 use ottla_replicas::fetch_session::FetchSessions;
 use ottla_replicas::{Cleaner, Copiers, LoadError, Partition, ReplicaManager};
@@ -215,7 +215,8 @@ impl Broker {
         // Notify the share coordinators before storing the image. A coordinator that starts because
         // of the new image deletes the state of any topic missing from its own copy of the
         // metadata.
-        let has_deleted = changes.topics.values().any(|change| change.fate == TopicFate::Deleted);
+        let has_deleted =
+            changes.topics.values().any(|change| change.fate == TopicChangeKind::Deleted);
         if has_deleted || has_new_partitions(changes, &self.image(), image) {
             self.shares.metadata_changed(image, has_deleted);
         }
@@ -234,7 +235,7 @@ impl Broker {
         let deleted: Vec<DeletedTopic> = changes
             .topics
             .iter()
-            .filter(|(_, change)| change.fate == TopicFate::Deleted)
+            .filter(|(_, change)| change.fate == TopicChangeKind::Deleted)
             .map(|(id, change)| DeletedTopic { name: change.name.to_string(), id: *id })
             .collect();
         if !deleted.is_empty() {
@@ -244,13 +245,14 @@ impl Broker {
 
     /// Notifies the group coordinators of changed topics, brokers (for their racks) and configurations.
     fn notify_groups(&self, image: &Arc<MetadataImage>, changes: &Changes) {
-        let topics = if changes.topics.values().any(|change| change.fate == TopicFate::Created) {
-            TopicChanges::New
-        } else if changes.topics.is_empty() {
-            TopicChanges::None
-        } else {
-            TopicChanges::Known
-        };
+        let topics =
+            if changes.topics.values().any(|change| change.fate == TopicChangeKind::Created) {
+                TopicChanges::New
+            } else if changes.topics.is_empty() {
+                TopicChanges::None
+            } else {
+                TopicChanges::Known
+            };
         let sets = |resource: &ConfigResource| {
             matches!(resource.kind, ResourceType::Group | ResourceType::Broker)
         };

@@ -20,7 +20,7 @@ use ottla_wire::{ApiKey, ErrorCode};
 use crate::api::refuse;
 use crate::authorization::Gate;
 use crate::broker::{Broker, BrokerParts};
-use crate::forward::{ControllerAnswer, ControllerChannel, Requester};
+use crate::forward::{ControllerChannel, ControllerFuture, Requester};
 use crate::metrics::requests::WorkTime;
 use crate::request::{Connection, Mute, RequestContext};
 use crate::settings::Settings;
@@ -40,7 +40,7 @@ struct Allocator {
 }
 
 impl ControllerChannel for Allocator {
-    fn ask(&self, request: RequestBody, version: i16, _: Requester<'_>) -> ControllerAnswer<'_> {
+    fn ask(&self, request: RequestBody, version: i16, _: Requester<'_>) -> ControllerFuture<'_> {
         let answer = match request {
             RequestBody::AllocateProducerIds(_) => {
                 let producer_id_start = self.next.fetch_add(10, Ordering::Relaxed);

@@ -10,7 +10,7 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::{ApiVersionsResponse, RequestBody, ResponseBody};
 
 /// A future that resolves to the controller's response.
-pub type ControllerAnswer<'a> =
+pub type ControllerFuture<'a> =
     Pin<Box<dyn Future<Output = Result<ResponseBody, ErrorCode>> + Send + 'a>>;
 
 /// The original sender of a controller request, as identified in Kafka's Envelope.
@@ -48,7 +48,7 @@ pub trait ControllerChannel: Send + Sync {
         request: RequestBody,
         version: i16,
         requester: Requester<'_>,
-    ) -> ControllerAnswer<'_>;
+    ) -> ControllerFuture<'_>;
 
     /// Returns the active controller's API versions if it runs on another node and has been
     /// contacted. An in-process controller supports the same versions as the broker.

@@ -47,7 +47,7 @@ pub use api::configs::ValuesCheck;
 pub use api::node_error;
 pub use authorization::Gate;
 pub use broker::{Broker, BrokerParts, CoordinatorSnapshots};
-pub use forward::{ControllerAnswer, ControllerChannel, Requester};
+pub use forward::{ControllerChannel, ControllerFuture, Requester};
 pub use remote_metadata::{MetadataTopicShape, RemoteMetadata, RemoteMetadataParts};
 pub use request::{Answer, Connection, DelayedProduce, Mute, Outcome, Piece, RequestContext};
 pub use settings::Settings;

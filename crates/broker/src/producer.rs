@@ -20,7 +20,7 @@ const BATCHES_MAX: usize = 16;
 
 /// A batch for a partition.
 #[derive(Clone, Debug)]
-pub(crate) struct Parcel {
+pub(crate) struct OutgoingBatch {
     pub topic: String,
     pub partition: i32,
     pub batch: Bytes,
@@ -32,7 +32,7 @@ pub(crate) struct Producer {
     replicas: Arc<ReplicaManager>,
     /// Name of the connections to other brokers.
     connection: &'static str,
-    others: Arc<GatheredRequests<Parcels>>,
+    others: Arc<GatheredRequests<OutgoingBatches>>,
 }
 
 impl Producer {
@@ -42,7 +42,12 @@ impl Producer {
     }
 
     /// Sends a batch and waits until all in-sync replicas have it.
-    pub async fn send(&self, leader: i32, parcel: Parcel, now_ms: i64) -> Result<(), ErrorCode> {
+    pub async fn send(
+        &self,
+        leader: i32,
+        parcel: OutgoingBatch,
+        now_ms: i64,
+    ) -> Result<(), ErrorCode> {
         let code = match leader {
             ..0 => ErrorCode::LeaderNotAvailable,
             _ if leader == self.node_id => {
@@ -71,17 +76,17 @@ impl Producer {
 }
 
 /// Combines batches for different partitions into one produce request.
-struct Parcels;
+struct OutgoingBatches;
 
-impl GatheredRequest for Parcels {
+impl GatheredRequest for OutgoingBatches {
     type Request = ProduceRequest;
-    type Part = Parcel;
+    type Part = OutgoingBatch;
     type Answer = ErrorCode;
 
     /// The versions that identify topics by name.
     const VERSIONS: RangeInclusive<i16> = 3..=12;
 
-    fn add(request: &mut ProduceRequest, parcel: &Parcel) -> bool {
+    fn add(request: &mut ProduceRequest, parcel: &OutgoingBatch) -> bool {
         let topics = &mut request.topic_data;
         let at = topics.iter().position(|topic| topic.name == parcel.topic);
         let is_taken = at.is_some_and(|at| {
@@ -105,7 +110,7 @@ impl GatheredRequest for Parcels {
         true
     }
 
-    fn answer(response: &ProduceResponse, parcel: &Parcel) -> ErrorCode {
+    fn answer(response: &ProduceResponse, parcel: &OutgoingBatch) -> ErrorCode {
         let topics = response.responses.iter().filter(|topic| topic.name == parcel.topic);
         let mut partitions = topics.flat_map(|topic| &topic.partition_responses);
         let found = partitions.find(|partition| partition.index == parcel.partition);

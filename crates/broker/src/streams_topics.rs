@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_are_tried_again_after_their_failure_was_told() {
+    fn topics_are_retried_after_their_failure_was_reported() {
         let attempts = StreamsTopics::default();
         assert_eq!(attempts.begin(topics(3), 0).len(), 3);
         assert_eq!(attempts.begin(topics(3), 0).len(), 0, "they are under way");

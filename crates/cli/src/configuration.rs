@@ -48,7 +48,7 @@ fn readable_secrets(file: &Path, properties: &[Property]) -> Option<String> {
     const READABLE_BY_ALL: u32 = 0o004;
     let is_secret = |key: &str| {
         listener::key_of(key).is_some_and(|key| key.key.is_secret())
-            || (listener::is_of_mechanism(key) && key.ends_with(".jaas.config"))
+            || (listener::has_mechanism_prefix(key) && key.ends_with(".jaas.config"))
     };
     // A login module without options contains no secrets.
     let is_bare = |one: &Property| one.key.ends_with(".jaas.config") && !one.value.contains('=');

@@ -38,7 +38,7 @@ fn create(file: &str) -> Result<String> {
     let runtime = tokio::runtime::Runtime::new().context("cannot start")?;
     let topics = runtime.block_on(ottla_connect::create_internal_topics(&properties))?;
     let line = |(name, is_new): &(String, bool)| {
-        if is_new {
+        if *is_new {
             format!("Created internal topic: {name}\n")
         } else {
             format!("Internal topic already exists: {name}\n")

@@ -16,7 +16,7 @@ use ottla_command_line::options::{Argument, Command, Stop, end};
 use ottla_command_line::output;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::start::daemon::{SERVES, said_since};
+use crate::start::daemon::{SERVES, output_since};
 use crate::start::signals::Signals;
 use crate::start::{console, registry, sql};
 use crate::storage::random_id;
@@ -35,10 +35,10 @@ const SERVICES: [(&str, u16); 3] =
 const NODES_MAX: u16 = 15;
 
 /// The timeout for the nodes to form a cluster, and to shut down.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often the processes are checked.
-const LOOK: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A marker file that exists while a cluster is being created. It lists the IDs of the new nodes,
 /// which have never run.
@@ -341,7 +341,7 @@ struct Running {
 impl Running {
     /// Returns the node's output from this run.
     fn said(&self) -> String {
-        said_since(&self.node.output(), self.known)
+        output_since(&self.node.output(), self.known)
     }
 
     fn serves(&self) -> bool {
@@ -376,12 +376,12 @@ async fn started(running: &mut [Running]) -> Result<(), Stop> {
                 output.display()
             )));
         }
-        if begun.elapsed() > PATIENCE {
+        if begun.elapsed() > WAIT_TIMEOUT {
             return Err(Stop::refused(
                 "error: the nodes did not find each other\n  hint: look at their server.log",
             ));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
     Ok(())
 }
@@ -422,7 +422,7 @@ async fn watch(running: &mut [Running]) -> Result<(), Stop> {
                 ))?;
             }
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -439,10 +439,10 @@ async fn stop(running: &mut [Running]) {
     signal_all(running, Signal::TERM);
     let begun = Instant::now();
     while !running.iter_mut().all(Running::has_ended) {
-        if begun.elapsed() > PATIENCE {
+        if begun.elapsed() > WAIT_TIMEOUT {
             return signal_all(running, Signal::KILL);
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -492,7 +492,7 @@ mod tests {
     // Only Linux has loopback addresses other than 127.0.0.1 by default.
     #[cfg(target_os = "linux")]
     #[test]
-    fn ports_that_are_taken_are_passed_over() {
+    fn ports_in_use_are_skipped() {
         let host = "127.86.0.9";
         assert_eq!(first_free_port(host, FIRST_PORT, 6), Some(FIRST_PORT));
         let _taken = TcpListener::bind((host, FIRST_PORT + 5)).expect("it was free");

@@ -198,8 +198,8 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
             return Ok(());
         };
         let mut parts = Parts::default();
-        let is_tried_out = options.file.is_none();
-        let beside = parts_runtime.enter(parts.start(&node, &parts_config, is_tried_out));
+        let uses_defaults = options.file.is_none();
+        let beside = parts_runtime.enter(parts.start(&node, &parts_config, uses_defaults));
         let mut failure = None;
         if signals.unless_stopped(beside).await.is_some() {
             output.print(&greeting(&node, &parts, begun.elapsed()));

@@ -190,7 +190,7 @@ impl Cluster {
     }
 
     /// Sends a request to any broker. Used for the requests that routing itself depends on.
-    async fn ask_any<R: Request>(
+    async fn send_to_any<R: Request>(
         &self,
         build: &(impl Fn(i16) -> R + Send + Sync),
     ) -> Result<(R::Response, i16), Error> {

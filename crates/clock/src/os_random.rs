@@ -10,25 +10,25 @@ use crate::Random;
 pub struct OsRandom;
 
 /// A thread's buffer of random bytes and the number already consumed.
-struct Stock([u8; 512], usize);
+struct RandomBuffer([u8; 512], usize);
 
 thread_local! {
-    static STOCK: RefCell<Stock> = const { RefCell::new(Stock([0; 512], 512)) };
+    static STOCK: RefCell<RandomBuffer> = const { RefCell::new(RandomBuffer([0; 512], 512)) };
 }
 
 impl Random for OsRandom {
     fn fill(&self, bytes: &mut [u8]) {
-        STOCK.with_borrow_mut(|Stock(stock, given)| {
+        STOCK.with_borrow_mut(|RandomBuffer(stock, consumed)| {
             if bytes.len() > stock.len() {
                 return draw(bytes);
             }
-            if bytes.len() > stock.len() - *given {
+            if bytes.len() > stock.len() - *consumed {
                 draw(stock);
-                *given = 0;
+                *consumed = 0;
             }
-            let end = *given + bytes.len();
-            bytes.copy_from_slice(&stock[*given..end]);
-            *given = end;
+            let end = *consumed + bytes.len();
+            bytes.copy_from_slice(&stock[*consumed..end]);
+            *consumed = end;
         });
     }
 }

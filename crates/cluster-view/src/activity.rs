@@ -9,7 +9,7 @@ use ottla_client::cluster::MetadataImage;
 use ottla_client::wire::additions::NodeActivity;
 pub use ottla_client::wire::additions::{Event, EventKind};
 
-use crate::traffic::{Untold, ask_brokers};
+use crate::traffic::{ReportError, ask_brokers};
 
 /// The events of all brokers.
 #[derive(Clone, Debug, Default)]
@@ -19,7 +19,7 @@ pub struct Activity {
     /// Time since which the events of all responding brokers are complete.
     pub complete_since_ms: Option<i64>,
     /// Brokers that did not report their events, with the reason.
-    pub untold: Vec<(i32, Untold)>,
+    pub untold: Vec<(i32, ReportError)>,
 }
 
 /// Asks each broker in `image`, and merges their events by time.

@@ -14,7 +14,7 @@ mod way;
 
 pub use self::backlog::{backlog, waiting};
 pub use self::derived::{Derived, DerivedRecords, Evidence};
-pub use self::way::Fate;
+pub use self::way::RecordStatus;
 use crate::groups::{Group, Position};
 use crate::services::connect::{Connector, FAILED, Failure};
 use crate::services::sql::{Catalog, Query};
@@ -22,8 +22,8 @@ use crate::services::sql::{Catalog, Query};
 /// The writers and readers of a topic.
 #[derive(Debug, Default)]
 pub struct Flow {
-    pub writers: Vec<Neighbour>,
-    pub readers: Vec<Neighbour>,
+    pub writers: Vec<Neighbor>,
+    pub readers: Vec<Neighbor>,
     /// The SQL server's catalog. Empty if the server did not respond.
     pub catalog: Catalog,
     /// Reasons why the lists may be incomplete.
@@ -31,7 +31,7 @@ pub struct Flow {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NeighbourKind {
+pub enum NeighborKind {
     Group,
     Query,
     Connector,
@@ -39,8 +39,8 @@ pub enum NeighbourKind {
 
 /// A writer or reader of a topic.
 #[derive(Clone, Debug)]
-pub struct Neighbour {
-    pub kind: NeighbourKind,
+pub struct Neighbor {
+    pub kind: NeighborKind,
     pub name: String,
     pub state: String,
     pub has_failed: bool,
@@ -67,9 +67,9 @@ impl Flow {
         catalog: Catalog,
     ) -> Self {
         let mut flow = Self::default();
-        let queries = catalog.queries.iter().map(Neighbour::of_query);
+        let queries = catalog.queries.iter().map(Neighbor::of_query);
         for mut one in
-            queries.chain(connectors.iter().map(|(one, used)| Neighbour::of_connector(one, used)))
+            queries.chain(connectors.iter().map(|(one, used)| Neighbor::of_connector(one, used)))
         {
             if one.outputs.iter().any(|output| output == topic) {
                 flow.writers.push(one.clone());
@@ -80,19 +80,19 @@ impl Flow {
                 flow.readers.push(one);
             }
         }
-        flow.readers.splice(..0, groups.into_iter().map(Neighbour::of_group));
+        flow.readers.splice(..0, groups.into_iter().map(Neighbor::of_group));
         Self { catalog, ..flow }
     }
 }
 
-impl Neighbour {
+impl Neighbor {
     /// Returns the total lag across the topic's partitions in which this reader has an offset.
     #[must_use]
     pub fn lag(&self) -> Option<i64> {
         self.positions.iter().filter_map(Position::lag).reduce(i64::saturating_add)
     }
 
-    fn new(kind: NeighbourKind, name: &str, state: &str) -> Self {
+    fn new(kind: NeighborKind, name: &str, state: &str) -> Self {
         Self {
             kind,
             name: name.to_owned(),
@@ -109,7 +109,7 @@ impl Neighbour {
     fn of_group(group: Group) -> Self {
         Self {
             positions: group.positions,
-            ..Self::new(NeighbourKind::Group, &group.id, &group.state)
+            ..Self::new(NeighborKind::Group, &group.id, &group.state)
         }
     }
 
@@ -119,7 +119,7 @@ impl Neighbour {
             inputs: query.topics(),
             outputs: query.sinks.iter().map(|sink| sink.topic.clone()).collect(),
             group: Some(query.group.clone()),
-            ..Self::new(NeighbourKind::Query, &query.id, &query.state)
+            ..Self::new(NeighborKind::Query, &query.id, &query.state)
         }
     }
 
@@ -137,7 +137,7 @@ impl Neighbour {
             outputs,
             failures,
             group: connector.group.clone(),
-            ..Self::new(NeighbourKind::Connector, &connector.name, connector.state())
+            ..Self::new(NeighborKind::Connector, &connector.name, connector.state())
         }
     }
 }
@@ -166,7 +166,7 @@ mod tests {
             [(sink, Vec::new()), (named("in"), vec!["t".to_owned()]), (named("other"), Vec::new())];
         let flow =
             Flow::of("t", vec![group("connect-out"), group("g")], &connectors, Catalog::default());
-        let told = |all: &[Neighbour]| {
+        let told = |all: &[Neighbor]| {
             all.iter().map(|one| (one.name.clone(), one.lag())).collect::<Vec<_>>()
         };
         assert_eq!(told(&flow.writers), [("in".to_owned(), None)]);

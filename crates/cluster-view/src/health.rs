@@ -61,7 +61,7 @@ impl Health {
 
     /// Returns whether there is an urgent finding, or a required source did not respond.
     #[must_use]
-    pub fn needs_person(&self) -> bool {
+    pub fn needs_attention(&self) -> bool {
         self.findings.iter().any(|finding| finding.urgency < Urgency::Look)
             || self.facts.gaps.iter().any(|gap| gap.is_fault)
     }
@@ -69,7 +69,7 @@ impl Health {
     /// Returns a one-line summary.
     #[must_use]
     pub fn verdict(&self) -> &'static str {
-        match (self.needs_person(), self.facts.gaps.is_empty()) {
+        match (self.needs_attention(), self.facts.gaps.is_empty()) {
             (true, _) => "Something needs attention",
             (false, true) => "All is well",
             (false, false) => "Nothing needs attention in the parts that could be checked",
@@ -98,8 +98,8 @@ mod tests {
         let mut health = Health::of(facts);
         assert_eq!((health.findings.len(), health.verdict()), (1, "All is well"));
         health.facts.gaps.push(Gap::limit("disks", "no permission"));
-        assert!(!health.needs_person() && health.verdict() != "All is well");
+        assert!(!health.needs_attention() && health.verdict() != "All is well");
         health.facts.gaps.push(Gap::fault("connectors", "no answer"));
-        assert!(health.needs_person());
+        assert!(health.needs_attention());
     }
 }

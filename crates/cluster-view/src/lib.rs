@@ -7,7 +7,7 @@
 //! - [`topics`]: record counts and sizes of topics
 //! - [`groups`]: groups with their members and lag
 //! - [`health`]: problems that need attention
-//! - [`patience`]: the timeout for each data source
+//! - [`timeouts`]: the timeout for each data source
 //! - [`partitions`]: outage causes and active producers of partitions
 //! - [`traffic`]: partition rates and node history
 //! - [`activity`]: changes and denied requests
@@ -30,12 +30,12 @@ pub mod health;
 pub mod logins;
 pub mod moves;
 pub mod partitions;
-pub mod patience;
 pub mod permissions;
 pub mod records;
 pub mod rights;
 pub mod services;
 pub mod text;
+pub mod timeouts;
 pub mod topics;
 pub mod traffic;
 pub mod transactions;

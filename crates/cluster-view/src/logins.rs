@@ -7,7 +7,7 @@ mod pending;
 use ottla_client::cluster::Topics;
 use ottla_client::{Cluster, Error, ErrorCode, ErrorKind};
 
-pub use self::brake::Brake;
+pub use self::brake::LoginThrottle;
 pub use self::pending::{PendingLogin, PendingLogins};
 use crate::Properties;
 
@@ -83,7 +83,7 @@ pub fn is_bearer_token(text: &str) -> bool {
 ///
 /// # Errors
 /// Fails if no broker responds.
-pub async fn is_let_in(client: &Cluster) -> Result<bool, Error> {
+pub async fn can_authenticate(client: &Cluster) -> Result<bool, Error> {
     match client.refresh(Topics::None).await {
         Ok(_) => Ok(true),
         Err(error @ Error::Tls { .. }) => Err(error),

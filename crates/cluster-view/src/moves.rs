@@ -25,7 +25,7 @@ use ottla_client::admin::{AlterConfigOp, ConfigResourceKind};
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 
 pub use self::drain::{Drain, Step};
-pub use self::obstacle::{Obstacle, some_of};
+pub use self::obstacle::{ReassignmentError, some_of};
 pub use self::placement::{Broker, BrokerState, Load, Partition, Placement};
 pub use self::plan::{Move, Plan};
 pub use self::progress::Progress;
@@ -35,7 +35,7 @@ pub const CORDONED: &str = "cordoned.log.dirs";
 
 /// Maximum partitions per request. Controllers limit the number of metadata records that one
 /// request may generate.
-const PARTITIONS_A_REQUEST_MAX: usize = 1000;
+const PARTITIONS_PER_REQUEST_MAX: usize = 1000;
 
 /// Starts a plan's reassignments. If `rate` (bytes per second) is set, first throttles them and the
 /// reassignments already in progress.
@@ -91,7 +91,7 @@ async fn reassign(
     // The topic was deleted, or the reassignment finished, since the placement was read.
     const OVERTAKEN: [ErrorCode; 2] =
         [ErrorCode::UnknownTopicOrPartition, ErrorCode::NoReassignmentInProgress];
-    for targets in targets.chunks(PARTITIONS_A_REQUEST_MAX) {
+    for targets in targets.chunks(PARTITIONS_PER_REQUEST_MAX) {
         // KIP-860: the controller rejects a plan based on stale metadata if it would change a
         // replication factor.
         let outcomes = match admin.alter_partition_reassignments(targets, false).await {

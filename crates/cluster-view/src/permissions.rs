@@ -17,7 +17,7 @@ pub use ottla_security::acl::CLUSTER_NAME;
 use ottla_security::acl::{Authorizer, Caller, Rule, Verdict, WILDCARD, WILDCARD_PRINCIPAL};
 pub use ottla_security::scram::ITERATIONS_DEFAULT;
 
-use crate::patience::within;
+use crate::timeouts::within;
 
 /// Broker settings that affect authorization in addition to ACLs.
 pub const SUPER_USERS: &str = "super.users";

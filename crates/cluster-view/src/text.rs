@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn control_and_direction_characters_become_signs() {
+    fn control_and_bidi_characters_become_visible_symbols() {
         assert_eq!(visible("a\u{1b}[2J\n\u{202e}b\u{9b}é"), "a␛[2J␊<U+202E>b<U+009B>é");
         assert_eq!(visible_lines("a\r\n\tb"), "a␍\n\tb");
     }

@@ -9,7 +9,7 @@ use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::cluster::{MetadataImage, TopicMetadata};
 use ottla_client::{Admin, Error, TopicPartition};
 
-use crate::patience::{by_leader, within};
+use crate::timeouts::{by_leader, within};
 
 /// Returns true for Kafka's internal topics and for the default state topics of the registry, SQL
 /// and Connect.

@@ -13,8 +13,8 @@ use ottla_client::wire::messages::{DescribeClusterRequest, ListOffsetsRequest};
 use ottla_client::{Admin, TopicPartition};
 use tokio::time::timeout;
 
-use crate::patience::{PATIENCE, by_leader};
 use crate::rights::Rights;
+use crate::timeouts::{WAIT_TIMEOUT, by_leader};
 
 pub const MINUTE_MS: i64 = 60_000;
 pub const DAY_MS: i64 = 24 * 60 * MINUTE_MS;
@@ -24,10 +24,10 @@ const TREND_MS_MIN: i64 = 30 * MINUTE_MS;
 
 /// The reason why a broker returned no data.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Untold {
+pub enum ReportError {
     /// The broker runs Apache Kafka or an older version of Ottla.
     #[error("this broker does not report this information")]
-    Unable,
+    NotSupported,
     #[error("this requires Describe on the cluster")]
     Forbidden,
     #[error("this broker does not answer: {0}")]
@@ -60,7 +60,7 @@ pub fn rates_by_topic(rates: &HashMap<TopicPartition, Rates>) -> HashMap<Arc<str
 pub async fn reports(
     admin: &Admin,
     image: &MetadataImage,
-) -> BTreeMap<i32, Result<NodeReport, Untold>> {
+) -> BTreeMap<i32, Result<NodeReport, ReportError>> {
     ask_brokers(admin, image).await
 }
 
@@ -112,7 +112,7 @@ pub fn full_in_ms(report: &NodeReport) -> Option<i64> {
 pub(crate) async fn ask_brokers<A: Addition>(
     admin: &Admin,
     image: &MetadataImage,
-) -> BTreeMap<i32, Result<A, Untold>> {
+) -> BTreeMap<i32, Result<A, ReportError>> {
     let brokers: Vec<i32> = image.nodes.keys().copied().collect();
     let mut asking = Vec::new();
     for broker in &brokers {
@@ -122,21 +122,21 @@ pub(crate) async fn ask_brokers<A: Addition>(
     brokers.into_iter().zip(answers).collect()
 }
 
-async fn ask_broker<A: Addition>(admin: &Admin, broker: i32) -> Result<A, Untold> {
+async fn ask_broker<A: Addition>(admin: &Admin, broker: i32) -> Result<A, ReportError> {
     let request = DescribeClusterRequest {
         include_cluster_authorized_operations: true,
         unknown_tagged_fields: vec![A::question()],
         ..DescribeClusterRequest::default()
     };
-    let answered = timeout(PATIENCE, admin.cluster().call(broker, &request))
+    let answered = timeout(WAIT_TIMEOUT, admin.cluster().call(broker, &request))
         .await
-        .map_err(|_| Untold::Away(format!("timed out after {} s", PATIENCE.as_secs())))?;
-    let response = answered.map_err(|error| Untold::Away(error.to_string()))?;
+        .map_err(|_| ReportError::Away(format!("timed out after {} s", WAIT_TIMEOUT.as_secs())))?;
+    let response = answered.map_err(|error| ReportError::Away(error.to_string()))?;
     let rights = Rights(Some(response.cluster_authorized_operations).filter(|bits| *bits >= 0));
     match A::find(&response.unknown_tagged_fields) {
         Ok(Some(addition)) => Ok(addition),
-        _ if rights.offers(AclOperation::Describe) => Err(Untold::Unable),
-        _ => Err(Untold::Forbidden),
+        _ if rights.offers(AclOperation::Describe) => Err(ReportError::NotSupported),
+        _ => Err(ReportError::Forbidden),
     }
 }
 
@@ -171,7 +171,7 @@ async fn rates_at(
     request: ListOffsetsRequest,
 ) -> Vec<(TopicPartition, Rates)> {
     let mut told = Vec::new();
-    if let Ok(Ok(response)) = timeout(PATIENCE, admin.cluster().call(leader, &request)).await {
+    if let Ok(Ok(response)) = timeout(WAIT_TIMEOUT, admin.cluster().call(leader, &request)).await {
         for topic in response.topics {
             let name: Arc<str> = topic.name.into();
             for partition in topic.partitions {

@@ -19,7 +19,7 @@ use ottla_client::{Admin, ApiError, Error, ErrorCode, Target, TopicPartition};
 pub use self::parts::{Part, parts};
 pub(crate) use self::quiet::ALL_IDS;
 pub use self::quiet::{Quiet, QuietTransaction, quiet};
-use crate::patience::within;
+use crate::timeouts::within;
 
 /// State of a transaction that its producer may still add to.
 pub const ONGOING: &str = "Ongoing";

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn json_mistakes_name_line_column_and_key() {
+    fn json_errors_include_line_column_and_key() {
         for (text, expected) in [
             (r#"{"partitions":[{"topic":"ä","offset":1}]}"#, ""),
             ("{\"partitions\":[\n{\"topic\":\"a\",}]}", "line 2, column 14: partitions[0]"),

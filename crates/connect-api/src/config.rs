@@ -224,8 +224,8 @@ impl ConfigKey {
         let short_name = match &self.group {
             Some(group) => match group.split_once(": ") {
                 Some(("Transforms" | "Predicates", alias)) => {
-                    let (_, behind) = self.name.split_once('.').unwrap_or_default();
-                    behind.strip_prefix(alias).and_then(|name| name.strip_prefix('.'))
+                    let (_, suffix) = self.name.split_once('.').unwrap_or_default();
+                    suffix.strip_prefix(alias).and_then(|name| name.strip_prefix('.'))
                 }
                 _ => None,
             },

@@ -9,7 +9,7 @@ use crate::connector::Connector;
 use crate::error::ConnectError;
 
 /// Prefixes of the settings that the worker reads.
-const OF_WORKER: [&str; 16] = [
+const WORKER_PREFIXES: [&str; 16] = [
     "name",
     "connector.class",
     "tasks.max",
@@ -29,7 +29,7 @@ const OF_WORKER: [&str; 16] = [
 ];
 
 /// Exact names of further settings that the worker reads.
-const WHOLE: [&str; 5] = [
+const WORKER_SETTINGS: [&str; 5] = [
     "exactly.once.support",
     "transaction.boundary",
     "transaction.boundary.interval.ms",
@@ -62,8 +62,8 @@ pub fn unread<'a>(connector: &dyn Connector, config: &'a Properties) -> Vec<&'a 
     let definition = connector.config();
     let is_known = |key: &str| {
         definition.keys.iter().any(|known| known.name == key)
-            || OF_WORKER.iter().any(|prefix| key.starts_with(prefix))
-            || WHOLE.contains(&key)
+            || WORKER_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+            || WORKER_SETTINGS.contains(&key)
             || connector.has_key(key)
     };
     config.keys().map(String::as_str).filter(|key| !is_known(key)).collect()

@@ -167,7 +167,7 @@ fn is_same(ours: &Json, theirs: &Json) -> bool {
 }
 
 #[test]
-fn answers_are_those_of_apache_kafka() {
+fn results_match_apache_kafka() {
     let questions = Json::parse(include_bytes!("data/answers.json")).expect("JSON");
     let Json::Array(questions) = questions else { panic!("a list") };
     let envelope = Envelope::new();

@@ -71,7 +71,7 @@ pub fn is_file(url: &str) -> bool {
 }
 
 /// Returns whether a setting holds a client's credentials, as opposed to connection details.
-fn is_login(key: &str, value: &str) -> bool {
+fn is_credential(key: &str, value: &str) -> bool {
     const BEGINNINGS: [&str; 5] = [
         "sasl.jaas.config",
         "sasl.oauthbearer.assertion.",
@@ -94,11 +94,12 @@ fn layers(
     let mut values = BTreeMap::from([("bootstrap.servers".to_owned(), servers)]);
     let has_own_protocol = worker.properties.contains_key(&format!("{prefix}.security.protocol"));
     // Under the Principal policy, connectors must not inherit the worker's credentials.
-    let keeps_login = !has_own_protocol
+    let withholds_credentials = !has_own_protocol
         && connector.is_some()
         && worker.override_policy == OverridePolicy::Principal;
     if !has_own_protocol {
-        let is_shared = |(key, value): &(String, String)| !keeps_login || !is_login(key, value);
+        let is_shared =
+            |(key, value): &(String, String)| !withholds_credentials || !is_credential(key, value);
         values.extend(security(worker).filter(is_shared));
     }
     values.extend(own.iter().map(|(key, value)| ((*key).to_owned(), value.clone())));
@@ -112,7 +113,7 @@ fn layers(
         // A connector must not be able to make the worker contact other hosts or read files.
         token_urls = token_urls.or(Some(own_url.unwrap_or_default()));
     }
-    let login_file = worker.properties.get(LOGIN_FILE).filter(|_| !keeps_login);
+    let login_file = worker.properties.get(LOGIN_FILE).filter(|_| !withholds_credentials);
     for (key, value) in [(LOGIN_FILE, login_file.cloned()), (TOKEN_URLS, token_urls)] {
         match value {
             Some(value) => values.insert(key.to_owned(), value),

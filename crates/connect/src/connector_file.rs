@@ -3,14 +3,14 @@
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
 
-use crate::herder::GivenConfig;
+use crate::herder::SubmittedConfig;
 use crate::json_syntax;
 
 /// A connector from a file: properties, a JSON object of settings, or the body of `POST /connectors`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ConnectorFile {
     pub(crate) name: String,
-    pub(crate) config: GivenConfig,
+    pub(crate) config: SubmittedConfig,
 }
 
 impl ConnectorFile {
@@ -19,41 +19,43 @@ impl ConnectorFile {
     /// # Errors
     /// Fails if the text is not in one of the supported formats.
     pub fn parse(text: &str) -> Result<ConnectorFile, ConnectError> {
-        let config: GivenConfig = match json_syntax::parse(text.as_bytes(), Json::parse_as_texts) {
-            Ok(json) => {
-                let config = json.get("config").filter(|config| matches!(config, Json::Object(_)));
-                let Json::Object(members) = config.unwrap_or(&json) else {
-                    return Err(ConnectError::config("the file is not a JSON object"));
-                };
-                let mut members = members.clone();
-                if config.is_some()
-                    && let Some(name) = json.get("name")
-                {
-                    members.retain(|(key, _)| key != "name");
-                    members.push(("name".to_owned(), name.clone()));
-                }
-                let setting = |(key, value): (String, Json)| match value {
-                    Json::Null => Ok((key, None)),
-                    Json::String(text) => Ok((key, Some(text))),
-                    Json::Array(_) | Json::Object(_) => {
-                        Err(ConnectError::config(format!("the value of \"{key}\" is not a string")))
+        let config: SubmittedConfig =
+            match json_syntax::parse(text.as_bytes(), Json::parse_as_texts) {
+                Ok(json) => {
+                    let config =
+                        json.get("config").filter(|config| matches!(config, Json::Object(_)));
+                    let Json::Object(members) = config.unwrap_or(&json) else {
+                        return Err(ConnectError::config("the file is not a JSON object"));
+                    };
+                    let mut members = members.clone();
+                    if config.is_some()
+                        && let Some(name) = json.get("name")
+                    {
+                        members.retain(|(key, _)| key != "name");
+                        members.push(("name".to_owned(), name.clone()));
                     }
-                    plain => Ok((key, Some(plain.to_string()))),
-                };
-                members.into_iter().map(setting).collect::<Result<_, _>>()?
-            }
-            Err(message) if text.trim_start().starts_with('{') => {
-                return Err(ConnectError::config(message));
-            }
-            Err(_) => {
-                let entries = ottla_text_files::properties::parse(text)
-                    .map_err(|mistake| ConnectError::config(mistake.to_string()))?;
-                // If a setting appears twice, the last value wins.
-                let entries: std::collections::BTreeMap<String, String> =
-                    entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
-                entries.into_iter().map(|(key, value)| (key, Some(value))).collect()
-            }
-        };
+                    let setting = |(key, value): (String, Json)| match value {
+                        Json::Null => Ok((key, None)),
+                        Json::String(text) => Ok((key, Some(text))),
+                        Json::Array(_) | Json::Object(_) => Err(ConnectError::config(format!(
+                            "the value of \"{key}\" is not a string"
+                        ))),
+                        plain => Ok((key, Some(plain.to_string()))),
+                    };
+                    members.into_iter().map(setting).collect::<Result<_, _>>()?
+                }
+                Err(message) if text.trim_start().starts_with('{') => {
+                    return Err(ConnectError::config(message));
+                }
+                Err(_) => {
+                    let entries = ottla_text_files::properties::parse(text)
+                        .map_err(|mistake| ConnectError::config(mistake.to_string()))?;
+                    // If a setting appears twice, the last value wins.
+                    let entries: std::collections::BTreeMap<String, String> =
+                        entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
+                    entries.into_iter().map(|(key, value)| (key, Some(value))).collect()
+                }
+            };
         let name = config.iter().find(|(key, _)| key == "name").and_then(|(_, name)| name.clone());
         Ok(ConnectorFile { name: name.unwrap_or_default(), config })
     }

@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_of_connectors_read_only_logins_that_the_worker_allows() {
+    fn connector_clients_load_only_allowed_credentials() {
         let of_source = |end: &str| format!("source.cluster.{end}");
         let url = of_source(TOKEN_URL);
         let assertion = "source.admin.sasl.oauthbearer.assertion.private.key.file";
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn logins_of_the_file_that_a_process_was_started_with_are_trusted() {
+    fn credentials_in_the_startup_file_are_trusted() {
         let config = properties(&[("source.consumer.java.security.auth.login.config", "/jaas")]);
         let is_refused = |plugins: Plugins, makes_clients: bool| {
             check(&plugins, &worker(&[]), &Mirror { makes_clients }, &config).is_err()

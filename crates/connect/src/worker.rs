@@ -156,9 +156,10 @@ impl Worker {
         let address = endpoint.address().to_owned();
         let base = Base { config, plugins, providers, protocol, address };
         let (herder, membership, group) = match base.config.cluster.clone() {
-            None => (alone(base, admin)?, None, None),
+            None => (start_standalone(base, admin)?, None, None),
             Some(cluster) => {
-                let (herder, membership, group) = in_group(base, admin, &cluster, &loggers).await?;
+                let (herder, membership, group) =
+                    start_distributed(base, admin, &cluster, &loggers).await?;
                 (herder, Some(membership), Some(group))
             }
         };
@@ -213,7 +214,7 @@ impl Worker {
                 group.logs.close().await;
             }
         }
-        if let Err(error) = tokio::task::spawn_blocking(programs::wait_for_ends).await {
+        if let Err(error) = tokio::task::spawn_blocking(programs::wait_for_exits).await {
             tracing::error!(%error, "panic while stopping the connector programs");
         }
         tracing::info!("Kafka Connect worker stopped");
@@ -257,14 +258,14 @@ async fn admin(config: &WorkerConfig) -> Result<Admin, ConnectError> {
     }
 }
 
-fn alone(base: Base, admin: Admin) -> Result<Arc<Herder>, ConnectError> {
+fn start_standalone(base: Base, admin: Admin) -> Result<Arc<Herder>, ConnectError> {
     let file = base.config.offset_file.clone().unwrap_or_default();
     let context = base.context(Offsets::in_file(file)?, Arc::default());
     Ok(Arc::new(Herder::new(context, admin, Arc::default(), None)))
 }
 
 /// Reads the group's topics and joins.
-async fn in_group(
+async fn start_distributed(
     base: Base,
     admin: Admin,
     cluster: &ClusterConfig,

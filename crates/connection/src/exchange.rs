@@ -29,7 +29,7 @@ use crate::security::AuthenticationError;
 const WRITE_SLICES_MAX: usize = 64;
 
 /// How long to keep reading after a write fails.
-const LAST_WORDS: Duration = Duration::from_millis(100);
+const FINAL_READ_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The first bytes of the alert that a TLS listener sends in response to a plaintext request.
 const TLS_ALERT: [u8; 2] = [0x15, 3];
@@ -105,7 +105,7 @@ impl Exchange {
                     Ok(()) => "it is no longer in use".into(),
                     // The peer may have sent an explanation before closing.
                     Err(error) => {
-                        let last_words = tokio::time::timeout(LAST_WORDS, read).await;
+                        let last_words = tokio::time::timeout(FINAL_READ_TIMEOUT, read).await;
                         last_words.unwrap_or(Reason::Failure(error))
                     }
                 }

@@ -72,7 +72,7 @@ impl Received {
     pub(crate) fn decode<T: Message>(self) -> Result<T, Error> {
         let (mut reader, version) = self.body()?;
         let response = T::decode(&mut reader, version).map_err(|error| self.malformed(&error))?;
-        self.heed(throttle_time(&response));
+        self.apply_throttle(throttle_time(&response));
         Ok(response)
     }
 
@@ -88,7 +88,7 @@ impl Received {
         Ok((reader, version))
     }
 
-    fn heed(&self, throttle_time: Duration) {
+    fn apply_throttle(&self, throttle_time: Duration) {
         if !throttle_time.is_zero() {
             *self.connection.shared.throttled_until.lock() = Some(Instant::now() + throttle_time);
         }

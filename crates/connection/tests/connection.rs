@@ -109,7 +109,7 @@ fn drain(attempted: &mut mpsc::UnboundedReceiver<String>) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_address_of_a_name_gets_an_attempt_with_its_own_time() {
+async fn each_resolved_address_has_its_own_timeout() {
     let (network, mut attempted) = network(&["closed", "silent", "silent", "open"]);
     let options = ConnectionOptions::default();
     let mut dialer = Dialer::new("name:9092");

@@ -211,7 +211,7 @@ fn by_password(mechanism: Mechanism, password: &str) -> String {
 const SASL: (&str, &str) = ("security.protocol", "SASL_PLAINTEXT");
 
 #[tokio::test]
-async fn every_mechanism_logs_in_and_tells_why_it_can_not() {
+async fn every_mechanism_authenticates_or_reports_the_failure() {
     let scram = ScramMechanism::ALL.map(Mechanism::Scram);
     let mechanisms = [Mechanism::Plain, scram[0], scram[1]];
     let broker = Broker::new(&[], &mechanisms, 0);
@@ -243,7 +243,7 @@ async fn every_mechanism_logs_in_and_tells_why_it_can_not() {
 }
 
 #[tokio::test]
-async fn tls_and_a_login_go_together_and_refusals_are_told() {
+async fn sasl_works_over_tls_and_failures_are_reported() {
     let server = format!("{FIXTURES}/server.pem");
     let client = format!("{FIXTURES}/client.pem");
     let root = format!("{FIXTURES}/root.pem");
@@ -275,7 +275,7 @@ async fn tls_and_a_login_go_together_and_refusals_are_told() {
 }
 
 #[tokio::test]
-async fn a_client_in_the_clear_is_told_that_the_peer_expects_tls() {
+async fn plaintext_client_reports_that_the_peer_expects_tls() {
     let server = format!("{FIXTURES}/server.pem");
     let pairs = [("ssl.keystore.type", "PEM"), ("ssl.keystore.location", server.as_str())];
     let broker = Broker::new(&pairs, &[], 0);

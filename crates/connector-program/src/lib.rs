@@ -63,7 +63,10 @@ pub fn source(connector: impl SourceConnector) -> ExitCode {
             let mut task = task.borrow_mut();
             let task = task.as_mut()?;
             if let Some(call) = Call::parse(line) {
-                return answer_of(&codec, call.and_then(|call| told(&mut **task, call)));
+                return answer_of(
+                    &codec,
+                    call.and_then(|call| handle_source_call(&mut **task, call)),
+                );
             }
             if let Some(offsets) = parse_committed(line) {
                 runtime.block_on(task.committed(&offsets));
@@ -101,7 +104,7 @@ fn records(task: &dyn SourceTask, polled: Vec<SourceRecord>) -> Vec<SourceRecord
     polled.into_iter().map(record).collect()
 }
 
-fn told(task: &mut dyn SourceTask, call: Call) -> Result<String, ConnectError> {
+fn handle_source_call(task: &mut dyn SourceTask, call: Call) -> Result<String, ConnectError> {
     let Call::Acknowledged(records) = call else { return Err(unknown("a source")) };
     for (partition, offset, place) in &records {
         task.acknowledged(partition, offset, place.as_ref());
@@ -144,7 +147,7 @@ pub fn sink(connector: impl SinkConnector) -> ExitCode {
             let mut task = task.borrow_mut();
             let task = task.as_mut()?;
             if let Some(call) = Call::parse(line) {
-                let answer = async { called(&mut **task, call?).await };
+                let answer = async { handle_sink_call(&mut **task, call?).await };
                 return answer_of(&codec, runtime.block_on(answer));
             }
             let Ok(Request::Put(records)) = codec.parse_request(line) else { return None };
@@ -162,7 +165,7 @@ pub fn sink(connector: impl SinkConnector) -> ExitCode {
     })
 }
 
-async fn called(task: &mut dyn SinkTask, call: Call) -> Result<String, ConnectError> {
+async fn handle_sink_call(task: &mut dyn SinkTask, call: Call) -> Result<String, ConnectError> {
     match call {
         Call::Assigned { given, taken } => task.assigned(&given, &taken).await?,
         Call::Tick => task.tick().await?,

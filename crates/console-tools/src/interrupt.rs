@@ -32,7 +32,10 @@ impl Interrupt {
     }
 
     /// Runs `farewell` to completion, or returns `None` if another signal arrives first.
-    pub(crate) async fn or_at_once<T>(&mut self, farewell: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn unless_interrupted<T>(
+        &mut self,
+        farewell: impl Future<Output = T>,
+    ) -> Option<T> {
         tokio::select! {
             done = farewell => Some(done),
             _ = self.heard() => None,

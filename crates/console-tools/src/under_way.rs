@@ -12,13 +12,13 @@ use tokio::task::JoinSet;
 type Followers<T> = Arc<Mutex<Option<Vec<(T, Delivery)>>>>;
 
 /// In-flight records, each with the context `T` that the tool needs to report its result.
-pub(crate) struct UnderWay<T, R> {
+pub(crate) struct InFlight<T, R> {
     report: Arc<R>,
     batches: HashMap<usize, Followers<T>>,
     waiting: JoinSet<()>,
 }
 
-impl<T, R> UnderWay<T, R>
+impl<T, R> InFlight<T, R>
 where
     T: Send + 'static,
     R: Fn(T, Result<RecordMetadata, Error>) + Send + Sync + 'static,

@@ -20,10 +20,10 @@ use tokio::time::timeout;
 use crate::parts::address::RESERVED;
 
 /// Response timeout and maximum response size.
-const PATIENCE: Duration = Duration::from_secs(10);
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Messages from the provider are truncated to this length.
-const WORDS_CHARACTERS_MAX: usize = 300;
+const MESSAGE_CHARACTERS_MAX: usize = 300;
 
 /// The `ottla.console.openid.*` settings.
 #[derive(Clone)]
@@ -217,7 +217,7 @@ impl fmt::Display for ProviderError {
 async fn ask(request: axum::http::Result<Request<Bytes>>) -> Result<Value, ProviderError> {
     let request = request.map_err(|error| ProviderError::Failed(error.to_string()))?;
     let path = request.uri().path().to_owned();
-    let (status, body) = match timeout(PATIENCE, read(request)).await {
+    let (status, body) = match timeout(WAIT_TIMEOUT, read(request)).await {
         Ok(answer) => answer.map_err(|error| ProviderError::Failed(error.to_string()))?,
         Err(_) => return Err(ProviderError::Failed(format!("{path} did not respond in time"))),
     };
@@ -242,9 +242,9 @@ async fn ask(request: axum::http::Result<Request<Bytes>>) -> Result<Value, Provi
 async fn read(request: Request<Bytes>) -> Result<(StatusCode, Vec<u8>), HttpError> {
     // Requests are rare, so connections are not pooled.
     let client = HttpClient::default();
-    let (head, mut body) = client.open(request, PATIENCE).await?.into_parts();
+    let (head, mut body) = client.open(request, WAIT_TIMEOUT).await?.into_parts();
     let mut bytes = Vec::new();
-    while bytes.len() < ANSWER_BYTES_MAX
+    while bytes.len() < RESPONSE_BYTES_MAX
         && let Some(more) = body.next().await?
     {
         bytes.extend_from_slice(&more);
@@ -260,7 +260,7 @@ fn form(fields: &[(&str, &str)]) -> String {
 }
 
 fn cut(words: &str) -> String {
-    words.chars().filter(|sign| !sign.is_control()).take(WORDS_CHARACTERS_MAX).collect()
+    words.chars().filter(|sign| !sign.is_control()).take(MESSAGE_CHARACTERS_MAX).collect()
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
-use ottla_cluster_view::logins::{Brake, Mechanism, PendingLogins};
+use ottla_cluster_view::logins::{LoginThrottle, Mechanism, PendingLogins};
 use ottla_http_server::{
     BodyError, HttpListener, HttpServer, Peer, Quota, StartError, form_fields, is_loopback,
     machine_name, parameters, read_body,
@@ -44,7 +44,7 @@ const RECORD_PAGES_MAX: usize = 4;
 /// trigger.
 const DISCOVERIES_MAX: usize = 32;
 /// Grace period for in-flight requests at shutdown.
-const STOP_PATIENCE: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Headers sent with every response.
 const HEADERS: [(HeaderName, &str); 4] = [
@@ -70,7 +70,7 @@ pub struct ConsoleServer {
 pub(crate) struct Console {
     pub(crate) config: ConsoleConfig,
     pub(crate) sessions: Sessions,
-    pub(crate) brake: Mutex<Brake>,
+    pub(crate) brake: Mutex<LoginThrottle>,
     pub(crate) pending_logins: PendingLogins,
     /// The mechanism of the last successful login.
     pub(crate) last_mechanism: Mutex<Option<Mechanism>>,
@@ -143,7 +143,7 @@ impl ConsoleServer {
     /// Ends all sessions, and stops listening.
     pub async fn stop(self) {
         self.console.sessions.end_all();
-        self.http.stop(STOP_PATIENCE).await;
+        self.http.stop(SHUTDOWN_TIMEOUT).await;
     }
 }
 
@@ -253,7 +253,7 @@ async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Re
     if is_linked && !is_change && known_id.is_none() && console.config.asks_for_login() {
         // A new cookie would overwrite the withheld cookie and log the user out.
         let to = &console.addresses;
-        return Ok(layout::leading_on(to, "Opening", &to.of_request(&asked)));
+        return Ok(layout::redirect_page(to, "Opening", &to.of_request(&asked)));
     }
     // The body counts against the shared memory budget until its fields have been used.
     let body = if is_change { read_form(console, &asked, body).await? } else { Bytes::new() };
@@ -295,9 +295,9 @@ async fn read_form(
     asked: &Asked,
     body: axum::body::Body,
 ) -> Result<Bytes, Refusal> {
-    let is_stranger =
+    let is_unauthenticated =
         console.config.asks_for_login() && console.sessions.find(&asked.browser_id).is_none();
-    read_body(body, if is_stranger { LOGIN_BYTES_MAX } else { FORM_BYTES_MAX })
+    read_body(body, if is_unauthenticated { LOGIN_BYTES_MAX } else { FORM_BYTES_MAX })
         .await
         .map_err(unread)
 }

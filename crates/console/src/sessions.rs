@@ -18,7 +18,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use ottla_client::{Admin, ClientConfig, Cluster, Error};
 use ottla_cluster_view::Properties;
-use ottla_cluster_view::logins::is_let_in;
+use ottla_cluster_view::logins::can_authenticate;
 use ottla_cluster_view::services::ServiceKind;
 use parking_lot::Mutex;
 use sha2::Sha256;
@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 pub(crate) use self::login::{Credentials, log_in};
-pub(crate) use self::pending::{Begun, Pending};
+pub(crate) use self::pending::{Pending, StartedLogin};
 use crate::parts::layout::Notice;
 
 /// Idle timeout of a session.
@@ -97,7 +97,7 @@ impl Session {
             return Ok(true);
         }
         let cluster = Cluster::new(ClientConfig::from_properties(&self.client)?.config)?;
-        let is_valid = is_let_in(&cluster).await?;
+        let is_valid = can_authenticate(&cluster).await?;
         if is_valid {
             *self.checked_at.lock() = now;
         } else {

@@ -24,7 +24,7 @@ use crate::sessions::{RECHECK_INTERVAL, Session};
 use crate::visit::{Answer, Visit};
 
 /// Maximum number of chunks buffered for the browser.
-const PIECES_MAX: usize = 2;
+const CHUNKS_MAX: usize = 2;
 /// Interval between keep-alive comments in an event stream. They stop proxies from closing an idle
 /// connection, and they detect a disconnected browser.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
@@ -113,11 +113,11 @@ impl Visit {
         let owner = session.user.clone().map_or(Owner::Address(self.asked.peer), Owner::User);
         let of_owner = self.console.streams_by_owner.try_acquire(owner);
         let of_all = Arc::clone(&self.console.streams).try_acquire_owned().ok();
-        let place = of_owner.zip(of_all).ok_or_else(|| {
+        let permits = of_owner.zip(of_all).ok_or_else(|| {
             let sentence = "Too many searches and live views are open.";
             Refusal::new(StatusCode::TOO_MANY_REQUESTS, sentence).hint("Close one of them.")
         })?;
-        let (pieces, mut received) = mpsc::channel(PIECES_MAX);
+        let (pieces, mut received) = mpsc::channel(CHUNKS_MAX);
         let work = work(Outlet { pieces: pieces.clone(), session: Arc::clone(&session) });
         tokio::spawn(async move {
             let is_whole = tokio::select! {
@@ -126,7 +126,7 @@ impl Visit {
                 () = session.ended() => false,
                 () = recheck_until_rejected(&session) => false,
             };
-            drop((place, session));
+            drop((permits, session));
             if !is_whole {
                 // The browser may already have disconnected.
                 let _ = pieces.send(Err(io::Error::other("the response is incomplete"))).await;

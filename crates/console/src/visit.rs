@@ -23,7 +23,7 @@ use crate::server::Console;
 use crate::sessions::Session;
 
 /// Time after which a page is sent without its slow fragments.
-const PARTS_PATIENCE: Duration = Duration::from_millis(300);
+const FRAGMENT_TIMEOUT: Duration = Duration::from_millis(300);
 /// Query parameter that makes a request wait for all fragments.
 pub(crate) const WHOLE: &str = "whole";
 
@@ -121,7 +121,7 @@ impl Visit {
         if self.asked.is_change || self.given(WHOLE).is_some() {
             return Some(part.await);
         }
-        timeout_at(self.begun + PARTS_PATIENCE, part).await.ok()
+        timeout_at(self.begun + FRAGMENT_TIMEOUT, part).await.ok()
     }
 
     /// Completes a change by redirecting to `next`, which shows the result and the equivalent

@@ -28,7 +28,7 @@ pub(super) type Offsets = BTreeMap<TopicPartition, OffsetAndMetadata>;
 pub struct Commit(oneshot::Receiver<Result<(), Error>>);
 
 impl Commit {
-    fn is_under_way(&mut self) -> bool {
+    fn is_in_progress(&mut self) -> bool {
         matches!(self.0.try_recv(), Err(oneshot::error::TryRecvError::Empty))
     }
 }
@@ -145,7 +145,7 @@ impl Consumer {
     /// Starts an automatic commit if `auto.commit.interval.ms` has passed since the last one.
     pub(super) fn step_auto_commit(&mut self) {
         let Some(interval) = self.config.auto_commit else { return };
-        let under_way = self.auto_commit.as_mut().is_some_and(Commit::is_under_way);
+        let under_way = self.auto_commit.as_mut().is_some_and(Commit::is_in_progress);
         if Instant::now() < self.auto_commit_at || under_way || self.is_rebalancing() {
             return;
         }

@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_of_kafka_are_ours_and_give_no_warning() {
+    fn defaults_match_kafka_and_cause_no_warning() {
         let mut values = keys::defaults(keys::CONSUMER);
         for (key, value) in [("bootstrap.servers", "a:1"), ("group.id", "g")] {
             values.insert(key.to_owned(), value.to_owned());

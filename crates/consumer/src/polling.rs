@@ -13,7 +13,7 @@ use super::client::{AbortOnDrop, Consumer, Event, not_assigned};
 use super::record::ConsumerRecord;
 
 /// Maximum time between checks for work that no event signals, such as refreshing stale metadata.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Metadata requests: one at a time, with backoff while the wanted topics are missing.
 #[derive(Default)]
@@ -119,7 +119,7 @@ impl Consumer {
 
     /// Returns when to run the next step if no event arrives first.
     pub(super) fn next_step_at(&self) -> Instant {
-        let mut until = Instant::now() + LOOK_AGAIN;
+        let mut until = Instant::now() + RECHECK_INTERVAL;
         if let Some(not_before) = self.metadata_refresh.not_before.filter(|at| *at > Instant::now())
         {
             until = until.min(not_before);

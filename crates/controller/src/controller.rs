@@ -12,7 +12,7 @@ use crate::brokers::sessions::{SessionTouch, Sessions};
 use crate::draw::Draw;
 use crate::index::Index;
 use crate::mutation_quota::{MutationQuota, Mutations};
-use crate::partitions::leaders::LookDue;
+use crate::partitions::leaders::ScanDue;
 use crate::partitions::raise_epochs::RAISE_EPOCHS_VERSION;
 use crate::partitions::take_over::TAKE_OVER_VERSION;
 use crate::request::{Request, RequestBody, Response, Settings};
@@ -26,11 +26,11 @@ pub enum Touch {
     /// A broker's session.
     Session(SessionTouch),
     /// Due time of the next preferred leader election.
-    BalanceDue(LookDue),
+    BalanceDue(ScanDue),
     /// Due time of the next unclean leader election.
-    UncleanElectionDue(LookDue),
+    UncleanElectionDue(ScanDue),
     /// The next election step after a broker is unfenced, or `None` when no steps remain.
-    MissingLeadersDue(Option<LookDue>),
+    MissingLeadersDue(Option<ScanDue>),
     /// Due time of the next no-op record.
     NoOpDue(Millis),
     /// Time of the next removal of expired delegation tokens.
@@ -72,9 +72,9 @@ pub struct Controller {
     pub(crate) registered_at: BTreeMap<i32, Offset>,
     /// The offset after the last record.
     pub(crate) next_offset: Offset,
-    pub(crate) balance_due: Option<LookDue>,
-    pub(crate) unclean_election_due: Option<LookDue>,
-    pub(crate) missing_leaders_due: Option<LookDue>,
+    pub(crate) balance_due: Option<ScanDue>,
+    pub(crate) unclean_election_due: Option<ScanDue>,
+    pub(crate) missing_leaders_due: Option<ScanDue>,
     pub(crate) no_op_due: Option<Millis>,
     pub(crate) tokens_due: Option<Millis>,
     /// How far the wall clock is ahead of the monotonic time passed with requests.
@@ -283,7 +283,7 @@ impl Machine for Controller {
         let one_broker = self
             .clear_one_returning()
             .or_else(|| self.fence_one_stale_broker(now))
-            .or_else(|| self.go_on_leaving());
+            .or_else(|| self.continue_controlled_shutdown());
         if let Some(decision) = one_broker {
             return decision;
         }

@@ -52,7 +52,7 @@ pub(crate) fn broker_record(id: i32, rack: Option<&str>, fenced: bool) -> Metada
 }
 
 /// A controller with its own log and a manual clock.
-pub(crate) struct Lab {
+pub(crate) struct TestController {
     pub controller: Controller,
     pub now: Millis,
     pub offset: Offset,
@@ -61,7 +61,7 @@ pub(crate) struct Lab {
     seed: u64,
 }
 
-impl Lab {
+impl TestController {
     /// Creates an active controller on a new log.
     pub fn new() -> Self {
         Self::begun_with(Settings::new("cluster", 1, ServerConfig::default()))

@@ -8,9 +8,9 @@ use ottla_wire::messages::delete_topics_request::DeleteTopicState;
 use ottla_wire::messages::{CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest};
 
 use crate::draw::Draw;
-use crate::fixture::Lab;
+use crate::fixture::TestController;
 
-fn step(lab: &mut Lab, draw: &mut Draw) {
+fn step(lab: &mut TestController, draw: &mut Draw) {
     let broker = draw.below(4) as i32;
     let name = ["a", "b", "c.d", "c_d", "!"][draw.below(5)].to_owned();
     match draw.below(9) {
@@ -55,7 +55,7 @@ fn step(lab: &mut Lab, draw: &mut Draw) {
     }
 }
 
-fn check(lab: &Lab, seed: u64) {
+fn check(lab: &TestController, seed: u64) {
     for topic in lab.controller.image().topics.iter() {
         for (index, partition) in &topic.partitions {
             let at = format!("seed {seed}: {}-{index}: {partition:?}", topic.name);
@@ -75,7 +75,7 @@ fn check(lab: &Lab, seed: u64) {
 fn random_requests_keep_partitions_consistent() {
     for seed in 0..60 {
         let mut draw = Draw::new([seed, !seed]);
-        let mut lab = Lab::with_brokers(&[0, 1, 2]);
+        let mut lab = TestController::with_brokers(&[0, 1, 2]);
         for _ in 0..150 {
             step(&mut lab, &mut draw);
             check(&lab, seed);

@@ -95,11 +95,11 @@ mod tests {
     };
 
     use super::*;
-    use crate::fixture::Lab;
+    use crate::fixture::TestController;
     use crate::request::Request;
 
     /// Returns a quota of one partition per second for every user, with a burst of eleven.
-    fn one_a_second() -> Arc<Mutex<MutationQuotas>> {
+    fn one_per_second() -> Arc<Mutex<MutationQuotas>> {
         let key = QuotaKey::ControllerMutationRate;
         let entity = BTreeMap::from([("user".to_owned(), None)]);
         let values = BTreeMap::from([(key.name().to_owned(), 1.0)]);
@@ -110,7 +110,7 @@ mod tests {
 
     /// Sends a request and returns its error codes, throttle time and number of records.
     fn ask(
-        lab: &mut Lab,
+        lab: &mut TestController,
         quotas: &Arc<Mutex<MutationQuotas>>,
         (body, version): (impl Into<RequestBody>, i16),
     ) -> (Vec<i16>, i32, usize) {
@@ -146,8 +146,8 @@ mod tests {
 
     #[test]
     fn partitions_over_the_quota_are_refused_until_it_has_grown() {
-        let mut lab = Lab::with_brokers(&[1]);
-        let quotas = one_a_second();
+        let mut lab = TestController::with_brokers(&[1]);
+        let quotas = one_per_second();
         let first = create(&[("a", 10), ("b", 3), ("c", 1)]);
         assert_eq!(ask(&mut lab, &quotas, (first, 7)), (vec![0, 0, 89], 2000, 15));
         let more = CreatePartitionsRequest {
@@ -170,8 +170,8 @@ mod tests {
 
     #[test]
     fn requests_of_old_versions_are_done_and_delayed() {
-        let mut lab = Lab::with_brokers(&[1]);
-        let quotas = one_a_second();
+        let mut lab = TestController::with_brokers(&[1]);
+        let quotas = one_per_second();
         assert_eq!(ask(&mut lab, &quotas, (create(&[("a", 12)]), 5)), (vec![0], 1000, 13));
         assert_eq!(ask(&mut lab, &quotas, (create(&[("b", 1)]), 5)), (vec![0], 2000, 2));
         assert_eq!(ask(&mut lab, &quotas, (create(&[("c", 1)]), 6)), (vec![89], 2000, 0));

@@ -51,7 +51,7 @@ pub(super) fn divide(
     bytes_max: usize,
     now_ms: i64,
 ) -> Result<Vec<Bytes>, ErrorCode> {
-    let batch = enveloped(batch_type, entries, compression, now_ms)?;
+    let batch = build_batch(batch_type, entries, compression, now_ms)?;
     if batch.len() <= bytes_max {
         return Ok(vec![batch]);
     }
@@ -71,7 +71,7 @@ pub(super) fn divide(
 ///
 /// # Errors
 /// Returns `UNKNOWN_SERVER_ERROR` if the records cannot be encoded as a batch.
-pub(super) fn enveloped(
+pub(super) fn build_batch(
     batch_type: BatchType,
     entries: &[Entry],
     compression: Compression,

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// Response timeout. The other broker may have to wait for its followers.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum number of parts per request.
 const PARTS_MAX: usize = 1_000;
@@ -153,7 +153,7 @@ impl<R: GatheredRequest> GatheredRequests<R> {
                 }
             };
         let answer = match connection.newest_version::<R::Request>(&R::VERSIONS) {
-            Ok(version) => connection.call(request, version, ANSWER_TIMEOUT).await,
+            Ok(version) => connection.call(request, version, RESPONSE_TIMEOUT).await,
             Err(error) => Err(error),
         };
         answer

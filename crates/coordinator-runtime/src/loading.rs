@@ -22,7 +22,7 @@ use crate::metrics::{Span, Stage};
 const LOAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Backoff before retrying a failed load.
-const RELOAD_PAUSE: Duration = Duration::from_millis(500);
+const RELOAD_BACKOFF: Duration = Duration::from_millis(500);
 
 /// Maximum number of parked responses.
 const PARKED_MAX: usize = 100_000;
@@ -87,7 +87,7 @@ pub(super) async fn load<S: CoordinatorShard>(
         let _failed = metrics.at(Stage::Failed);
         let code = ErrorCode::NotCoordinator;
         deferred.refuse(code);
-        deferred.until(sleep(RELOAD_PAUSE), commands, Some(code)).await?;
+        deferred.until(sleep(RELOAD_BACKOFF), commands, Some(code)).await?;
     }
 }
 

@@ -65,7 +65,7 @@ pub struct CoordinatorRuntime<S: CoordinatorShard> {
     parts: RuntimeParts,
     metrics: Arc<LoopMetrics>,
     /// Limits concurrent loading. A permit is held for one chunk of a partition at a time.
-    pub(super) load_turns: Arc<Semaphore>,
+    pub(super) load_permits: Arc<Semaphore>,
     tasks: Mutex<Tasks<S>>,
 }
 
@@ -94,10 +94,10 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     pub(crate) fn of(shard: S, parts: RuntimeParts) -> Self {
         // Use at most half of the CPUs for loading, so that loaded shards stay responsive.
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let load_turns = Arc::new(Semaphore::new((processors / 2).max(1)));
+        let load_permits = Arc::new(Semaphore::new((processors / 2).max(1)));
         let tasks = Tasks { partitions: 0, by_partition: BTreeMap::new() };
         let metrics = Arc::new(LoopMetrics::new(Arc::clone(&parts.clock)));
-        Self { shard: Arc::new(shard), parts, metrics, load_turns, tasks: Mutex::new(tasks) }
+        Self { shard: Arc::new(shard), parts, metrics, load_permits, tasks: Mutex::new(tasks) }
     }
 
     pub(crate) fn shard(&self) -> &Arc<S> {
@@ -135,7 +135,7 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
             metrics: Arc::clone(&self.metrics),
             failures: ShardFailures::new(jobs, partition.topic(), partition.index()),
         };
-        self.parts.runtime.spawn(task::run(context, Arc::clone(&self.load_turns), commands));
+        self.parts.runtime.spawn(task::run(context, Arc::clone(&self.load_permits), commands));
         Task { partition: Arc::clone(partition), leader_epoch, queue }
     }
 
@@ -254,7 +254,7 @@ pub(super) struct QueuedRequest<S: CoordinatorShard> {
 }
 
 /// The pending response to a request.
-pub(crate) type PendingAnswer<S> = oneshot::Receiver<Result<ResponseOf<S>, ErrorCode>>;
+pub(crate) type PendingResponse<S> = oneshot::Receiver<Result<ResponseOf<S>, ErrorCode>>;
 
 /// The sending half of a shard's queue. The task exits when the last sender is dropped.
 pub(crate) struct Queue<S: CoordinatorShard> {
@@ -300,7 +300,7 @@ impl<S: CoordinatorShard> Queue<S> {
         self,
         request: RequestOf<S>,
         verification: Verification,
-    ) -> Result<PendingAnswer<S>, ErrorCode> {
+    ) -> Result<PendingResponse<S>, ErrorCode> {
         let (answer, answered) = oneshot::channel();
         let queued_at = self.metrics.now();
         let queued = QueuedRequest { request, queued_at, verification, answer };

@@ -22,7 +22,7 @@ use crate::metrics::{Span, Stage};
 
 /// Minimum interval between loads, so that a log that rejects every append does not cause a busy
 /// loop.
-const LOADS_APART: Duration = Duration::from_millis(100);
+const RELOAD_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// Runs a shard until its queue closes.
 pub(super) async fn run<S: CoordinatorShard>(
@@ -38,7 +38,7 @@ pub(super) async fn run<S: CoordinatorShard>(
         match Serving::new(&context, runner).run(&mut commands, waiting).await {
             ServingEnd::QueueClosed => return,
             ServingEnd::LogFailed if context.may_write() => {
-                let pause = sleep_until(loaded_at + LOADS_APART);
+                let pause = sleep_until(loaded_at + RELOAD_INTERVAL_MIN);
                 if deferred.until(pause, &mut commands, None).await.is_none() {
                     return;
                 }
@@ -73,7 +73,7 @@ enum Event<S: CoordinatorShard> {
     HighWatermarkAdvanced,
 }
 
-type AnswerSender<S> = oneshot::Sender<Result<ResponseOf<S>, ErrorCode>>;
+type ResponseSender<S> = oneshot::Sender<Result<ResponseOf<S>, ErrorCode>>;
 
 /// A loaded state machine that is serving requests.
 struct Serving<'a, S: CoordinatorShard> {
@@ -82,7 +82,7 @@ struct Serving<'a, S: CoordinatorShard> {
     /// Monotonic time for deadlines, so that a wall clock jump does not expire sessions.
     clock: SteadyClock,
     /// Requests awaiting a response, each with the time at which it was processed.
-    waiting: HashMap<Token, (AnswerSender<S>, Duration)>,
+    waiting: HashMap<Token, (ResponseSender<S>, Duration)>,
     next_token: u64,
     writes: Writes<S>,
     commits: Commits,
@@ -126,8 +126,8 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         // Start session timers right after loading, before the first request.
         let mut outcome = self.tick();
         loop {
-            let behind = commands.len() + requests.len();
-            if let Err(code) = outcome.and_then(|()| self.settle(behind)) {
+            let queued_commands = commands.len() + requests.len();
+            if let Err(code) = outcome.and_then(|()| self.settle(queued_commands)) {
                 if self.context.may_write() {
                     self.context.failures.write_failed(code, self.context.parts.clock.monotonic());
                 }
@@ -198,7 +198,7 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         &mut self,
         request: RequestOf<S>,
         verification: Verification,
-        answer: Option<AnswerSender<S>>,
+        answer: Option<ResponseSender<S>>,
     ) {
         let token = Token(self.next_token);
         self.next_token += 1;
@@ -250,11 +250,11 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
     }
 
     /// Appends writes whose linger has elapsed, and sends responses whose records are committed.
-    /// `behind` is the number of queued commands.
-    fn settle(&mut self, behind: usize) -> Result<(), ErrorCode> {
+    /// `queued_commands` is the number of queued commands.
+    fn settle(&mut self, queued_commands: usize) -> Result<(), ErrorCode> {
         let now = self.context.parts.clock.monotonic();
         self.context.failures.check_recovery(now);
-        if self.writes.is_due(behind, now) {
+        if self.writes.is_due(queued_commands, now) {
             let appended = self.writes.flush().inspect_err(|code| {
                 if !self.context.may_write() {
                     return;

@@ -157,7 +157,7 @@ async fn ask(
 /// Returns shards that do not load until the permit is dropped.
 fn held(fixture: &Fixture) -> (CoordinatorRuntime<WordShard>, OwnedSemaphorePermit) {
     let shards = shards(fixture, Linger::Adaptive);
-    let turns = Arc::clone(&shards.load_turns);
+    let turns = Arc::clone(&shards.load_permits);
     let every = u32::try_from(turns.available_permits()).expect("few");
     let held = turns.try_acquire_many_owned(every).expect("no shard loads yet");
     (shards, held)
@@ -313,7 +313,7 @@ async fn reloaded_shard_has_its_records_and_deferred_commands() {
 
 /// A leader's last records can be lost if they were not replicated to the next leader.
 #[tokio::test]
-async fn reloaded_shard_tells_nothing_that_is_not_committed() {
+async fn reloaded_shard_does_not_reveal_uncommitted_records() {
     let mut fixture = Fixture::new();
     fixture.create_replicated(OFFSETS_TOPIC, 1, &[], &[BROKER, 2], &[BROKER, 2]);
     let partition = fixture.partition(OFFSETS_TOPIC, 0);

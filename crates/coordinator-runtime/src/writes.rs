@@ -68,7 +68,8 @@ impl<S: CoordinatorShard> Writes<S> {
     ) -> Result<(), ErrorCode> {
         let batch_type = S::batch_type(record);
         let entries = encoded::<S>(std::slice::from_ref(record), now_ms)?;
-        let batch = batches::enveloped(batch_type, &entries, self.log_config.compression, now_ms)?;
+        let batch =
+            batches::build_batch(batch_type, &entries, self.log_config.compression, now_ms)?;
         let append = batches::append(batch_type, verification, now_ms);
         self.partition.would_append(batch, append).map_err(|failure| {
             tracing::debug!(code = ?failure.code, reason = %failure.message, "transactional record rejected");
@@ -125,7 +126,7 @@ impl<S: CoordinatorShard> Writes<S> {
         let Some(now_ms) = self.open.last().map(|entry| entry.now_ms) else { return Ok(()) };
         let batch_type = S::PLAIN;
         let compression = self.log_config.compression;
-        let batch = batches::enveloped(batch_type, &self.open, compression, now_ms)?;
+        let batch = batches::build_batch(batch_type, &self.open, compression, now_ms)?;
         let append = batches::append(batch_type, Verification::NotRequired, now_ms);
         self.sealed.push((batch, append));
         self.open.clear();
@@ -134,8 +135,8 @@ impl<S: CoordinatorShard> Writes<S> {
         Ok(())
     }
 
-    /// Returns true if it is time to append. `behind` is the number of queued commands.
-    pub(super) fn is_due(&mut self, behind: usize, now: Duration) -> bool {
+    /// Returns true if it is time to append. `queued_commands` is the number of queued commands.
+    pub(super) fn is_due(&mut self, queued_commands: usize, now: Duration) -> bool {
         if !self.sealed.is_empty() {
             return true;
         }
@@ -145,7 +146,7 @@ impl<S: CoordinatorShard> Writes<S> {
         match &mut self.flush {
             None => {
                 let (flush, is_due) = match self.log_config.linger {
-                    Linger::Adaptive => (Flush::Turns(behind), behind == 0),
+                    Linger::Adaptive => (Flush::Turns(queued_commands), queued_commands == 0),
                     Linger::For(time) => (Flush::At(now.saturating_add(time)), time.is_zero()),
                 };
                 self.flush = Some(flush);

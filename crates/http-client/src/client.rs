@@ -18,7 +18,7 @@ use crate::HttpError;
 use crate::connection::{Connection, IdleConnections, Server};
 
 /// Maximum size of a buffered response.
-const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A future that resolves to a response or an error.
 pub type Answer<'a, Body> = BoxFuture<'a, Result<Response<Body>, HttpError>>;
@@ -43,7 +43,7 @@ impl HttpClient {
 
     /// Sends a request and reads the entire response within `timeout`.
     pub fn exchange(&self, request: Request<Bytes>, timeout: Duration) -> Answer<'_, Bytes> {
-        self.exchange_up_to(ANSWER_BYTES_MAX, request, timeout)
+        self.exchange_up_to(RESPONSE_BYTES_MAX, request, timeout)
     }
 
     pub(crate) fn exchange_up_to(
@@ -59,7 +59,7 @@ impl HttpClient {
                 Ok(Response::from_parts(parts, body.read(bytes_max).await?))
             };
             let answered = tokio::time::timeout(timeout, exchange).await;
-            answered.unwrap_or_else(|_| Err(too_late(&server, timeout)))
+            answered.unwrap_or_else(|_| Err(timeout_error(&server, timeout)))
         })
     }
 
@@ -69,7 +69,7 @@ impl HttpClient {
         let server = server_of(&mut request);
         Box::pin(async move {
             let answered = tokio::time::timeout(timeout, self.send(&server, request)).await;
-            answered.unwrap_or_else(|_| Err(too_late(&server, timeout)))
+            answered.unwrap_or_else(|_| Err(timeout_error(&server, timeout)))
         })
     }
 
@@ -101,7 +101,7 @@ impl HttpClient {
     ) -> Result<Response<OpenBody>, HttpError> {
         let request = request.map(Full::new);
         let Some(kept) = self.idle.take(server) else {
-            return self.send_anew(server, request).await;
+            return self.send_on_new_connection(server, request).await;
         };
         let copy = request.method().is_idempotent().then(|| request.clone());
         let mut error = match self.send_over(kept, server, request).await {
@@ -110,11 +110,11 @@ impl HttpClient {
         };
         // The server may have just closed the idle connection.
         if let Some(unsent) = error.take_message() {
-            return self.send_anew(server, unsent).await;
+            return self.send_on_new_connection(server, unsent).await;
         }
         let interrupted = HttpError::interrupted(server, error.error());
         let Some(copy) = copy else { return Err(interrupted) };
-        match self.send_anew(server, copy).await {
+        match self.send_on_new_connection(server, copy).await {
             // The first attempt may have reached the server.
             Err(HttpError::Connect { .. }) => Err(interrupted),
             answered => answered,
@@ -122,7 +122,7 @@ impl HttpClient {
     }
 
     /// Sends a request over a new connection.
-    async fn send_anew(
+    async fn send_on_new_connection(
         &self,
         server: &Server,
         request: Request<Full<Bytes>>,
@@ -162,7 +162,7 @@ fn server_of(request: &mut Request<Bytes>) -> Server {
     server
 }
 
-fn too_late(server: &Server, timeout: Duration) -> HttpError {
+fn timeout_error(server: &Server, timeout: Duration) -> HttpError {
     let timeout_ms = timeout.as_millis();
     HttpError::Timeout { authority: server.authority.clone(), timeout_ms }
 }

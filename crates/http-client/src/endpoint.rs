@@ -21,11 +21,11 @@ pub struct Endpoint {
     /// For `https`.
     tls: Option<ClientTls>,
     connect_timeout: Duration,
-    answer_timeout: Duration,
+    response_timeout: Duration,
 }
 
 impl Endpoint {
-    /// Creates an endpoint. `tls` is called only for an `https` URL. `answer_timeout` starts once
+    /// Creates an endpoint. `tls` is called only for an `https` URL. `response_timeout` starts once
     /// the connection is established.
     ///
     /// # Errors
@@ -34,7 +34,7 @@ impl Endpoint {
         url: &str,
         tls: impl FnOnce() -> Result<ClientTls, String>,
         connect_timeout: Duration,
-        answer_timeout: Duration,
+        response_timeout: Duration,
     ) -> Result<Self, String> {
         let uri: Uri = url.trim().parse().map_err(|error| format!("{error}"))?;
         let tls = match uri.scheme_str() {
@@ -45,7 +45,7 @@ impl Endpoint {
         if uri.host().is_none_or(str::is_empty) {
             return Err("the URL has no host".to_owned());
         }
-        Ok(Self { uri, tls, connect_timeout, answer_timeout })
+        Ok(Self { uri, tls, connect_timeout, response_timeout })
     }
 
     /// Sends a GET request.
@@ -95,7 +95,7 @@ impl Endpoint {
             let authority = server_at(&self.uri).authority;
             Err(HttpError::Connect { authority, source: io::ErrorKind::TimedOut.into() })
         })?;
-        client.exchange_up_to(ANSWER_BYTES_MAX, request, self.answer_timeout).await
+        client.exchange_up_to(ANSWER_BYTES_MAX, request, self.response_timeout).await
     }
 }
 

@@ -107,7 +107,7 @@ impl HttpConfig {
             return Ok(());
         };
         let outcome = login.user(asked.headers);
-        let shown = login::shown_user(asked.headers);
+        let shown = login::claimed_user(asked.headers);
         caller::log(asked, shown.as_deref(), outcome.as_ref().err().copied());
         outcome.map(drop)
     }

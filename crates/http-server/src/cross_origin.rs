@@ -9,9 +9,9 @@ const ORIGINS: &str = "access.control.allow.origin";
 const METHODS: &str = "access.control.allow.methods";
 const HEADERS: &str = "access.control.allow.headers";
 /// Allowed methods if [`METHODS`] is empty.
-const USUAL_METHODS: &str = "GET,HEAD,POST";
+const DEFAULT_METHODS: &str = "GET,HEAD,POST";
 /// Allowed headers if [`HEADERS`] is empty.
-const USUAL_HEADERS: &str = "Content-Type";
+const DEFAULT_HEADERS: &str = "Content-Type";
 /// How long a browser may cache a preflight response.
 const MAX_AGE_SECONDS: &str = "60";
 
@@ -51,8 +51,8 @@ impl CrossOrigin {
         let allowed = origins.split(',').map(str::trim).filter(|origin| !origin.is_empty());
         Ok(Some(Self {
             allowed: allowed.map(regex).collect::<Result<_, _>>()?,
-            methods: header(METHODS, USUAL_METHODS)?,
-            headers: header(HEADERS, USUAL_HEADERS)?,
+            methods: header(METHODS, DEFAULT_METHODS)?,
+            headers: header(HEADERS, DEFAULT_HEADERS)?,
         }))
     }
 

@@ -69,7 +69,7 @@ impl Gate {
         let found = if is_loopback {
             guard::find(address, headers, pages, is_secure)
         } else {
-            guard::find_unasked(request.method(), address, headers)
+            guard::find_without_preflight(request.method(), address, headers)
         };
         let is_named =
             |origin: &str| self.rules.sites.as_ref().is_some_and(|sites| sites.allows(origin));

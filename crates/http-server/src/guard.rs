@@ -63,7 +63,7 @@ pub(crate) fn find<'r>(
 
 /// Checks whether a request to a non-loopback address is a cross-site request that needed no
 /// preflight.
-pub(crate) fn find_unasked<'r>(
+pub(crate) fn find_without_preflight<'r>(
     method: &Method,
     address: &'r Uri,
     headers: &'r HeaderMap,
@@ -143,7 +143,8 @@ mod tests {
             let host = (HOST, "sql.example.org:8088");
             let pairs = headers.iter().cloned().chain([host]);
             let headers = pairs.map(|(name, value)| (name, HeaderValue::from_static(value)));
-            find_unasked(&method, &Uri::from_static("/ksql"), &headers.collect()).is_some()
+            find_without_preflight(&method, &Uri::from_static("/ksql"), &headers.collect())
+                .is_some()
         };
         let own = "http://sql.example.org:8088";
         let other = "http://wiki.example.org";

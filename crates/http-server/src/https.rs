@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
 /// Minimum interval between checks for changed store files.
-const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const RELOAD_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// ALPN protocols in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
@@ -22,7 +22,7 @@ pub struct Https {
     tls: ServerTls,
     settings: Settings,
     /// When the files were last checked. `None` if reloading is disabled.
-    looked_at: Option<Arc<Mutex<Instant>>>,
+    checked_at: Option<Arc<Mutex<Instant>>>,
 }
 
 impl fmt::Debug for Https {
@@ -49,8 +49,8 @@ impl Https {
         let tls = ServerTls::load(&settings)?.with_alpn(&PROTOCOLS);
         let is_fixed =
             settings("ssl.keystore.reload").is_some_and(|text| text.eq_ignore_ascii_case("false"));
-        let looked_at = (!is_fixed).then(|| Arc::new(Mutex::new(Instant::now())));
-        Ok(Self { tls, settings: Arc::new(settings), looked_at })
+        let checked_at = (!is_fixed).then(|| Arc::new(Mutex::new(Instant::now())));
+        Ok(Self { tls, settings: Arc::new(settings), checked_at })
     }
 
     /// Returns whether clients must present a trusted certificate.
@@ -65,8 +65,8 @@ impl Https {
         self,
         stream: TcpStream,
     ) -> Option<(ServerStream<TcpStream>, Principal)> {
-        let Self { tls, settings, looked_at } = self;
-        if looked_at.is_some_and(|at| is_due(&at)) {
+        let Self { tls, settings, checked_at } = self;
+        if checked_at.is_some_and(|at| is_due(&at)) {
             let tls = tls.clone();
             // Decrypting keys is slow, so use a blocking thread.
             let reading = tokio::task::spawn_blocking(move || reload(&tls, &settings));
@@ -89,11 +89,11 @@ impl Https {
 }
 
 /// Returns true at most once per interval.
-fn is_due(looked_at: &Mutex<Instant>) -> bool {
-    let mut looked_at = looked_at.lock();
-    let is_due = looked_at.elapsed() >= LOOK_INTERVAL;
+fn is_due(checked_at: &Mutex<Instant>) -> bool {
+    let mut checked_at = checked_at.lock();
+    let is_due = checked_at.elapsed() >= RELOAD_CHECK_INTERVAL;
     if is_due {
-        *looked_at = Instant::now();
+        *checked_at = Instant::now();
     }
     is_due
 }

@@ -135,7 +135,7 @@ impl Login {
 }
 
 /// Returns the unverified username in a request.
-pub(crate) fn shown_user(headers: &HeaderMap) -> Option<String> {
+pub(crate) fn claimed_user(headers: &HeaderMap) -> Option<String> {
     credentials(headers).map(|(name, _)| name)
 }
 
@@ -235,8 +235,8 @@ mod tests {
             assert_eq!(outcome(&login, wrong), Err(Denied::Unauthorized), "{wrong}");
         }
         assert_eq!(login.user(&HeaderMap::new()), Err(Denied::Unauthorized));
-        assert_eq!(shown_user(&shown("eve:x")).as_deref(), Some("eve"));
-        assert_eq!(shown_user(&shown("eve\nadmin:x")), None, "it would be a line of the log");
+        assert_eq!(claimed_user(&shown("eve:x")).as_deref(), Some("eve"));
+        assert_eq!(claimed_user(&shown("eve\nadmin:x")), None, "it would be a line of the log");
         let login = login.with_roles(&["*".to_owned()]);
         assert_eq!(outcome(&login, "bob:p:w"), Err(Denied::Forbidden));
         let login = login.with_roles(&["admin".to_owned(), "other".to_owned()]);

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_add_headers_behind_those_of_the_answer() {
+    fn existing_response_headers_take_precedence_over_rules() {
         let rules = "set X-Frame-Options: DENY, \"add Cache-Control: no-cache, no-store\",\
                      set Content-Type:text/x,setDate Expires: 1000";
         let rules = ResponseHeaders::parse(rules).expect("valid");
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_in_kafkas_words() {
+    fn invalid_rules_return_kafkas_error_messages() {
         for (rule, problem) in [
             ("set", "Invalid format of header config 'set'"),
             ("put a:b", "Invalid header config action: 'put'"),

@@ -64,11 +64,11 @@ impl HttpServer {
         self.task.abort();
     }
 
-    /// Shuts down gracefully, waiting up to `patience` for in-flight requests.
-    pub async fn stop(mut self, patience: Duration) {
+    /// Shuts down gracefully, waiting up to `grace_period` for in-flight requests.
+    pub async fn stop(mut self, grace_period: Duration) {
         self.stop.send_replace(true);
         // Any remaining connections end when the process exits.
-        let _ = timeout(patience, &mut self.task).await;
+        let _ = timeout(grace_period, &mut self.task).await;
     }
 }
 
@@ -96,7 +96,7 @@ async fn serve(
     mut stop: watch::Receiver<bool>,
 ) {
     let routes = LazyCell::new(routes);
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX as usize));
+    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX as usize));
     let connections_max = usable_descriptors().min(CONNECTIONS_MAX.into());
     let addresses = Quota::new((connections_max / ADDRESS_SHARE) as usize);
     loop {
@@ -114,18 +114,18 @@ async fn serve(
             tracing::warn!(%address, "closing a new HTTP connection: its address has too many open connections");
             continue;
         };
-        let place = Arc::clone(&places).acquire_owned().await;
+        let slot = Arc::clone(&slots).acquire_owned().await;
         let https = listener.https.clone();
         let serving = connection::serve(accepted, https, Router::clone(&routes), stop.clone());
         connection::ConnectionTasks.execute(async move {
             serving.await;
             drop(share);
-            drop(place);
+            drop(slot);
         });
     }
     drop(listener);
     // All permits are available once the last connection has closed.
-    let _ = places.acquire_many(CONNECTIONS_MAX).await;
+    let _ = slots.acquire_many(CONNECTIONS_MAX).await;
 }
 
 #[cfg(test)]

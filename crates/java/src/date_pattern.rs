@@ -38,7 +38,7 @@ const LETTERS: [(&str, usize); 7] =
     [("Wa", 1), ("wdhHkKmsV", 2), ("DQq", 3), ("zO", 4), ("GMLEecXxZ", 5), ("S", 9), ("uyYAn", 19)];
 const SIMPLE_LETTERS: &str = "GyYMLwWdDFHhKkmsSEuaZzX";
 /// Letters that earlier releases accepted with any repeat count.
-const EARLIER_LETTERS: &str = "yuMLdDHhkKmsSaEeczZXxVOGnAQqr";
+const LEGACY_LETTERS: &str = "yuMLdDHhkKmsSaEeczZXxVOGnAQqr";
 
 /// A compiled pattern for formatting and parsing times.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,7 +110,7 @@ impl Pattern {
             let (item, length) = match character {
                 'a'..='z' | 'A'..='Z' => {
                     let count = rest.len() - rest.trim_start_matches(character).len();
-                    if is_checked || count > 19 || !EARLIER_LETTERS.contains(character) {
+                    if is_checked || count > 19 || !LEGACY_LETTERS.contains(character) {
                         check(character, count, is_simple)?;
                     }
                     (Item::Field(character, count), count)

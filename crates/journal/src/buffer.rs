@@ -91,18 +91,18 @@ impl Unwritten {
 
 /// The queue of commits waiting to be written.
 #[derive(Debug)]
-pub(crate) struct Gathered {
+pub(crate) struct CommitQueue {
     waiting: VecDeque<Unwritten>,
     spares: Vec<Vec<u8>>,
     /// Size of the largest commit that fits in a file.
     commit_bytes_max: u64,
 }
 
-impl Gathered {
+impl CommitQueue {
     /// Creates an empty buffer for files of `file_bytes` bytes.
-    pub(crate) fn new(file_bytes: u64) -> Gathered {
+    pub(crate) fn new(file_bytes: u64) -> CommitQueue {
         let commit_bytes_max = file_bytes.saturating_sub(BLOCK_BYTES);
-        Gathered { waiting: VecDeque::new(), spares: Vec::new(), commit_bytes_max }
+        CommitQueue { waiting: VecDeque::new(), spares: Vec::new(), commit_bytes_max }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -16,7 +16,7 @@ use ottla_wire::Uuid;
 use ottla_world::Disk;
 use parking_lot::{Condvar, Mutex};
 
-use super::buffer::{Append, Event, Gathered, Unwritten};
+use super::buffer::{Append, CommitQueue, Event, Unwritten};
 use super::file::JournalFile;
 use super::layout::{CommitId, FileHeader, LogKey};
 use super::reader::Replay;
@@ -29,7 +29,7 @@ const ZERO_STEP_BYTES: u64 = 1 << 20;
 /// Backlog above which producers with acks=0 have to wait.
 const BACKLOG_BYTES: u64 = 32 << 20;
 /// Interval at which logs are asked to flush while every file is in use.
-const PRESS_AGAIN: Duration = Duration::from_millis(50);
+const FLUSH_REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The write-ahead log of one log directory.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ pub struct Journal {
 
 #[derive(Debug)]
 struct Shared {
-    gathered: Gathered,
+    gathered: CommitQueue,
     /// True once the previous process's entries have been discarded and commits can begin.
     is_ready: bool,
     /// True while every file is in use and nothing can be written.
@@ -134,7 +134,7 @@ impl Journal {
             directory: directory.to_owned(),
             size,
             shared: Mutex::new(Shared {
-                gathered: Gathered::new(size.file_bytes),
+                gathered: CommitQueue::new(size.file_bytes),
                 is_ready: false,
                 is_full: false,
                 is_without_room: false,
@@ -272,7 +272,8 @@ impl Journal {
             }
             if is_idle {
                 self.changed.wait(&mut shared);
-            } else if !shared.is_full || self.changed.wait_for(&mut shared, PRESS_AGAIN).timed_out()
+            } else if !shared.is_full
+                || self.changed.wait_for(&mut shared, FLUSH_REQUEST_INTERVAL).timed_out()
             {
                 return true;
             }
@@ -350,7 +351,7 @@ impl Journal {
             if !std::mem::replace(&mut shared.is_full, true) {
                 self.stats.waits.fetch_add(1, Ordering::Relaxed);
             }
-            return Err(ring.pressed_again());
+            return Err(ring.all_logs_to_flush());
         }
         let slot = ring.current();
         let start = ring.position();
@@ -434,7 +435,7 @@ impl Journal {
     ///
     /// # Errors
     /// Fails on any other I/O error. No log relies on the WAL at that point, so nothing is lost.
-    pub fn look_for_room(&self) -> Result<bool> {
+    pub fn resume_if_space_available(&self) -> Result<bool> {
         if !self.shared.lock().is_without_room || self.has_failed() {
             return Ok(false);
         }

@@ -102,10 +102,10 @@ impl Replay {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn records(&self, place: JournalPosition) -> Result<Bytes> {
-        let found = &self.files[&place.slot];
-        let mut records = vec![0; place.bytes as usize];
-        read_exact_at(found.file.as_ref(), &mut records, place.position)
+    pub fn records(&self, location: JournalPosition) -> Result<Bytes> {
+        let found = &self.files[&location.slot];
+        let mut records = vec![0; location.bytes as usize];
+        read_exact_at(found.file.as_ref(), &mut records, location.position)
             .map_err(Error::io("read", &found.path))?;
         Ok(records.into())
     }
@@ -272,12 +272,12 @@ fn take_entries(entries: &[u8], slot: usize, position: u64, plan: &mut RecoveryP
     while at < entries.len() {
         let header = EntryHeader::decode(&entries[at..])?;
         at += ENTRY_HEADER_BYTES;
-        let place = JournalPosition {
+        let location = JournalPosition {
             slot,
             position: position + (COMMIT_HEADER_BYTES + at) as u64,
             bytes: header.bytes,
         };
-        plan.take(&header, place);
+        plan.take(&header, location);
         at += header.bytes as usize;
     }
     Some(())

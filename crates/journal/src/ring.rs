@@ -17,7 +17,7 @@ struct Slot {
     /// Length of the prefix that has been written at least once.
     zeroed: u64,
     /// True when its logs were asked to flush.
-    is_pressed: bool,
+    is_flush_requested: bool,
 }
 
 /// The WAL files in their order of use.
@@ -187,7 +187,7 @@ impl Ring {
         let mut pressed = Vec::new();
         for slot in self.full_slots() {
             let slot = &mut self.slots[slot];
-            if !std::mem::replace(&mut slot.is_pressed, true) {
+            if !std::mem::replace(&mut slot.is_flush_requested, true) {
                 pressed.extend(slot.needs.keys().copied());
             }
         }
@@ -195,7 +195,7 @@ impl Ring {
     }
 
     /// Returns all logs that prevent full files from being reused.
-    pub(crate) fn pressed_again(&self) -> Vec<LogKey> {
+    pub(crate) fn all_logs_to_flush(&self) -> Vec<LogKey> {
         let needs = self.full_slots().into_iter().flat_map(|slot| self.slots[slot].needs.keys());
         needs.copied().collect()
     }
@@ -239,7 +239,7 @@ mod tests {
         assert!(ring.advance().is_none(), "the first is still needed");
         assert_eq!(ring.pressed(), [key(1)]);
         assert!(ring.pressed().is_empty(), "asked once");
-        assert_eq!(ring.pressed_again(), [key(1)]);
+        assert_eq!(ring.all_logs_to_flush(), [key(1)]);
         assert!(!ring.flushed(key(1), 9));
         assert!(ring.flushed(key(1), 10));
         let header = ring.advance().expect("a free file");

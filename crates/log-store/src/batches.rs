@@ -69,7 +69,7 @@ impl Batches {
                     thinned_to = batch.base_offset;
                 }
                 next = batch.next_offset();
-                whole = whole + batch.size();
+                whole += batch.size();
             }
             if taken + whole == 0 {
                 return Err(damaged(next, "the batch is truncated"));

@@ -13,12 +13,12 @@ const CRC_BYTES: usize = 4;
 
 /// The reason that an object cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Flaw {
+pub(crate) enum FormatError {
     Damaged(String),
     Version(i16),
 }
 
-impl From<DecodeError> for Flaw {
+impl From<DecodeError> for FormatError {
     fn from(error: DecodeError) -> Self {
         Self::Damaged(error.to_string())
     }
@@ -41,17 +41,17 @@ pub(crate) fn frame_bytes(bytes: &[u8]) -> Option<usize> {
 }
 
 /// Validates the frame at the start of `bytes` and returns its body.
-pub(crate) fn body(magic: &[u8; 4], bytes: &Bytes) -> Result<Bytes, Flaw> {
+pub(crate) fn body(magic: &[u8; 4], bytes: &Bytes) -> Result<Bytes, FormatError> {
     let whole = frame_bytes(bytes).and_then(|length| bytes.get(..length));
     let (checked, crc) = (whole.filter(|whole| whole.starts_with(magic)))
         .and_then(<[u8]>::split_last_chunk::<CRC_BYTES>)
-        .ok_or_else(|| Flaw::Damaged("it is truncated or has the wrong type".to_owned()))?;
+        .ok_or_else(|| FormatError::Damaged("it is truncated or has the wrong type".to_owned()))?;
     if crc32c(checked) != u32::from_be_bytes(*crc) {
-        return Err(Flaw::Damaged("its checksum does not match".to_owned()));
+        return Err(FormatError::Damaged("its checksum does not match".to_owned()));
     }
     match i16::from_be_bytes([checked[4], checked[5]]) {
         VERSION => Ok(bytes.slice(HEAD_BYTES..checked.len())),
-        version => Err(Flaw::Version(version)),
+        version => Err(FormatError::Version(version)),
     }
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn put_list<T>(out: &mut Vec<u8>, items: &[T], put: impl Fn(&T, &mut 
 
 pub(crate) fn list<T>(
     reader: &mut Reader<'_>,
-    read: impl Fn(&mut Reader<'_>) -> Result<T, Flaw>,
-) -> Result<Vec<T>, Flaw> {
+    read: impl Fn(&mut Reader<'_>) -> Result<T, FormatError>,
+) -> Result<Vec<T>, FormatError> {
     (0..reader.i32()?).map(|_| read(reader)).collect()
 }

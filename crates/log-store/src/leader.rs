@@ -20,12 +20,12 @@ use std::sync::Arc;
 use ottla_remote_log::PartitionId;
 
 use crate::error::{Error, Result};
-use crate::format::Flaw;
+use crate::format::FormatError;
 use crate::journal::Journal;
 use crate::keys::PartitionKey;
 use crate::seams::{Journaled, LeaderLog};
 use crate::snapshot::{
-    Claim, Compactions, Manifest, Newest, PieceWriter, Plan, Rank, Remote, Wish,
+    Claim, Compactions, Manifest, Newest, PieceWriter, Plan, PlanOptions, Rank, Remote,
 };
 use crate::storage::{LogStore, TRIES_MAX, locked};
 
@@ -122,7 +122,7 @@ impl<L: LeaderLog> Leader<L> {
     /// Includes the partition in this node's next fence, so that its failover does not need a
     /// separate fence.
     pub fn expect_take_over(&mut self) {
-        self.store.takers.lock().expect(self.key, self.ticket, self.rank);
+        self.store.failover_state.lock().expect(self.key, self.ticket, self.rank);
     }
 
     /// Makes [`Leader::take_over`] fail with [`Error::ClaimMissing`] until a claim is found in the
@@ -160,7 +160,7 @@ impl<L: LeaderLog> Leader<L> {
         self.journal.open().await?;
         for _ in 0..TRIES_MAX {
             let newest = self.read_newest(false).await?;
-            let outcome = match self.bring_up(&newest).await {
+            let outcome = match self.recover_log(&newest).await {
                 // The commit fails unless it directly follows the manifest that the log was built
                 // from.
                 Ok(()) => self.write_after(&newest, true).await,
@@ -169,7 +169,8 @@ impl<L: LeaderLog> Leader<L> {
                 }
             };
             if !matches!(outcome, Err(Error::Contended)) {
-                return outcome.map(|_| self.store.takers.lock().forget(self.key, self.ticket));
+                return outcome
+                    .map(|_| self.store.failover_state.lock().forget(self.key, self.ticket));
             }
         }
         Err(Error::Contended)
@@ -211,9 +212,9 @@ impl<L: LeaderLog> Leader<L> {
             Newest::Whole(manifest) if manifest.rank > self.rank => {
                 return Err(Error::Superseded { leader_epoch: manifest.rank.leader_epoch });
             }
-            Newest::Flawed { number, flaw } => {
-                let error = self.store.flawed(&self.key.manifest(*number), flaw.clone());
-                if !may_replace_damaged || matches!(flaw, Flaw::Version(_)) {
+            Newest::Invalid { number, flaw } => {
+                let error = self.store.format_error(&self.key.manifest(*number), flaw.clone());
+                if !may_replace_damaged || matches!(flaw, FormatError::Version(_)) {
                     return Err(error);
                 }
                 tracing::warn!(partition = %self.leadership.partition, %error, "replacing a damaged snapshot");
@@ -223,7 +224,7 @@ impl<L: LeaderLog> Leader<L> {
         Ok(newest)
     }
 
-    async fn bring_up(&mut self, newest: &Newest) -> Result<()> {
+    async fn recover_log(&mut self, newest: &Newest) -> Result<()> {
         if self.requires_claim && newest.snapshot().is_none_or(|manifest| manifest.claim.is_none())
         {
             return Err(Error::ClaimMissing {
@@ -316,7 +317,7 @@ impl<L: LeaderLog> Leader<L> {
         let is_restored = previous.is_some_and(|previous| {
             self.rank.leader_epoch.saturating_sub(previous.rank.leader_epoch) >= LEADER_EPOCH_GAP
         });
-        let wish = Wish {
+        let options = PlanOptions {
             previous,
             is_own: self.own.is_some(),
             leader_epoch: self.rank.leader_epoch,
@@ -326,7 +327,7 @@ impl<L: LeaderLog> Leader<L> {
             is_urgent,
             piece_bytes: self.store.object_bytes,
         };
-        let plan = locked(self.log.as_ref(), |log| Plan::of(log, &wish))?;
+        let plan = locked(self.log.as_ref(), |log| Plan::of(log, &options))?;
         if let Some(previous) = previous.filter(|_| plan.drops_records) {
             tracing::warn!(
                 partition = %self.leadership.partition, snapshot_end = previous.end, end = plan.end,
@@ -364,7 +365,7 @@ impl<L: LeaderLog> Leader<L> {
         let store = self.store.as_ref();
         let now_ms = manifest.time_ms;
         let Plan { producers, remote_producers, kept, rest, is_exact, .. } = plan;
-        self.pieces.aim_at(manifest.number);
+        self.pieces.set_manifest_number(manifest.number);
         let bytes_before = self.pieces.bytes;
         let kept_count = kept.len();
         if let Some(producers) = remote_producers {
@@ -376,7 +377,7 @@ impl<L: LeaderLog> Leader<L> {
             manifest.remote = Some(Remote { producers, segments });
         }
         manifest.pieces = self.pieces.write_all(store, kept, rest).await?;
-        if !is_exact && manifest.pieces[kept_count..].iter().any(|piece| piece.is_thinned()) {
+        if !is_exact && manifest.pieces[kept_count..].iter().any(|piece| piece.has_gaps()) {
             self.must_compare = true;
             return Err(Error::Contended);
         }
@@ -387,7 +388,7 @@ impl<L: LeaderLog> Leader<L> {
 
 impl<L: LeaderLog> Drop for Leader<L> {
     fn drop(&mut self) {
-        self.store.takers.lock().forget(self.key, self.ticket);
+        self.store.failover_state.lock().forget(self.key, self.ticket);
         self.journal.leave(self.key, self.ticket);
     }
 }

@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::error::{Error, Result};
-use crate::format::Flaw;
-use crate::journal::Takers;
+use crate::format::FormatError;
+use crate::journal::FailoverState;
 
 /// Timeout for a request without a payload.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
@@ -49,7 +49,7 @@ pub struct Parts {
 /// are in `rebuild` and `sweep`.
 pub struct LogStore {
     pub(crate) parts: Parts,
-    pub(crate) takers: Mutex<Takers>,
+    pub(crate) failover_state: Mutex<FailoverState>,
     pub(crate) object_bytes: usize,
     pub(crate) pinned_objects_max: u64,
     memory: Semaphore,
@@ -69,7 +69,7 @@ impl LogStore {
     pub fn new(parts: Parts) -> Self {
         Self {
             parts,
-            takers: Mutex::default(),
+            failover_state: Mutex::default(),
             object_bytes: OBJECT_BYTES,
             pinned_objects_max: PINNED_OBJECTS_MAX,
             memory: Semaphore::new(MEMORY_BYTES_MAX),
@@ -191,10 +191,12 @@ impl LogStore {
         Error::Unreadable { url: self.parts.store.url(key), detail: detail.to_string() }
     }
 
-    pub(crate) fn flawed(&self, key: &str, flaw: Flaw) -> Error {
+    pub(crate) fn format_error(&self, key: &str, flaw: FormatError) -> Error {
         match flaw {
-            Flaw::Damaged(detail) => self.unreadable(key, detail),
-            Flaw::Version(version) => Error::Version { url: self.parts.store.url(key), version },
+            FormatError::Damaged(detail) => self.unreadable(key, detail),
+            FormatError::Version(version) => {
+                Error::Version { url: self.parts.store.url(key), version }
+            }
         }
     }
 }

@@ -36,7 +36,7 @@ pub struct Swept {
 
 /// The objects of one partition.
 #[derive(Default)]
-struct Folder {
+struct PartitionObjects {
     objects: Vec<(SnapshotName, String)>,
     modified_ms: i64,
 }
@@ -73,7 +73,7 @@ impl LogStore {
                 journals.entry(id).or_default().add(name, &object);
             }
         }
-        let mut folders: BTreeMap<PartitionKey, Folder> = BTreeMap::new();
+        let mut folders: BTreeMap<PartitionKey, PartitionObjects> = BTreeMap::new();
         for object in self.list(SNAPSHOTS).await? {
             if let Some((key, name)) = PartitionKey::parse(&object.key) {
                 let folder = folders.entry(key).or_default();
@@ -109,13 +109,13 @@ impl LogStore {
 }
 
 impl<View: ClusterView> Sweep<'_, View> {
-    async fn partition(&self, key: PartitionKey, folder: Folder) -> Result<(u64, Needs)> {
+    async fn partition(&self, key: PartitionKey, folder: PartitionObjects) -> Result<(u64, Needs)> {
         let store = self.store;
         let is_wanted = self.cluster.wants_snapshots(key.topic_id);
         let manifest = match self.newest(key, &folder).await? {
             Newest::Whole(manifest) => manifest,
-            Newest::Flawed { number, flaw } => {
-                return Err(store.flawed(&key.manifest(number), flaw));
+            Newest::Invalid { number, flaw } => {
+                return Err(store.format_error(&key.manifest(number), flaw));
             }
             // The last manifest of a topic that exists is never deleted, so it was lost, and the pieces may be the only
             // copy of their records.
@@ -139,14 +139,14 @@ impl<View: ClusterView> Sweep<'_, View> {
             && (is_wanted.is_none() || self.has_passed(folder.modified_ms, self.grace).await?);
         if !is_due {
             let needs = Needs::Journal(manifest.claim.as_ref().map(|claim| claim.journal));
-            return Ok((store.delete(folder.needless_after(&manifest)).await?, needs));
+            return Ok((store.delete(folder.obsolete_after(&manifest)).await?, needs));
         }
         let blank = manifest.blank(manifest.number + 1);
         let deleted = if is_wanted.is_some() {
             // Snapshots may have been re-enabled. Commit a placeholder so that the leader cannot
             // reuse pieces that are being deleted.
             store.commit(key, &blank).await?;
-            store.delete(folder.needless_after(&blank)).await?
+            store.delete(folder.obsolete_after(&blank)).await?
         } else {
             let pieces = folder.keys(|name| matches!(name, SnapshotName::Piece(_)));
             let manifests = folder.keys(|name| matches!(name, SnapshotName::Manifest(_)));
@@ -155,7 +155,7 @@ impl<View: ClusterView> Sweep<'_, View> {
         Ok((deleted, Needs::Journal(None)))
     }
 
-    async fn newest(&self, key: PartitionKey, folder: &Folder) -> Result<Newest> {
+    async fn newest(&self, key: PartitionKey, folder: &PartitionObjects) -> Result<Newest> {
         let numbers = folder.objects.iter().filter_map(|(name, _)| match name {
             SnapshotName::Manifest(number) => Some(*number),
             SnapshotName::Piece(_) => None,
@@ -175,7 +175,7 @@ impl<View: ClusterView> Sweep<'_, View> {
             None => self.cluster.metadata_offset() > id.broker_epoch,
         };
         if !is_unclaimed {
-            return self.store.cut_journal(id, listing, listing.start()).await;
+            return self.store.trim_journal(id, listing, listing.start()).await;
         }
         if !is_over {
             // A broker trims its own journal, unless it never returns. Its fences stay for as long as it is registered.
@@ -183,12 +183,12 @@ impl<View: ClusterView> Sweep<'_, View> {
             let is_abandoned =
                 end > listing.start() && self.has_passed(listing.modified_ms, self.grace).await?;
             let start = if is_abandoned { end } else { listing.start() };
-            return self.store.cut_journal(id, listing, start).await;
+            return self.store.trim_journal(id, listing, start).await;
         }
         if self.has_passed(listing.modified_ms, FENCE_LIFE).await? {
             return self.store.delete(listing.keys_before(id, u64::MAX)).await;
         }
-        self.store.cut_journal(id, listing, self.store.written_end(id, listing).await?).await
+        self.store.trim_journal(id, listing, self.store.written_end(id, listing).await?).await
     }
 
     /// Returns true if `time` has elapsed since `since_ms` on the object store's clock.
@@ -205,14 +205,14 @@ impl<View: ClusterView> Sweep<'_, View> {
     }
 }
 
-impl Folder {
+impl PartitionObjects {
     fn keys(&self, is_chosen: impl Fn(SnapshotName) -> bool) -> Vec<String> {
         let chosen = self.objects.iter().filter(|(name, _)| is_chosen(*name));
         chosen.map(|(_, key)| key.clone()).collect()
     }
 
     /// Returns the objects that neither this manifest nor any later manifest needs.
-    fn needless_after(&self, manifest: &Manifest) -> Vec<String> {
+    fn obsolete_after(&self, manifest: &Manifest) -> Vec<String> {
         let needed: BTreeSet<_> = manifest.objects().collect();
         self.keys(|name| match name {
             SnapshotName::Manifest(number) => number < manifest.number,

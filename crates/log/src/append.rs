@@ -121,7 +121,7 @@ impl AppendPolicy {
                 self.validate_one(records, origin, now_ms)
             }
             AppendOrigin::Replication | AppendOrigin::RaftLeader => {
-                self.validate_given(records, origin, now_ms)
+                self.validate_with_offsets(records, origin, now_ms)
             }
         }
     }
@@ -244,7 +244,7 @@ impl AppendPolicy {
         usize::try_from(self.config.max_message_bytes).unwrap_or(0)
     }
 
-    fn validate_given(
+    fn validate_with_offsets(
         &self,
         mut records: Bytes,
         origin: AppendOrigin,

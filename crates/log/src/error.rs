@@ -87,7 +87,7 @@ impl Error {
     /// Returns true if the error indicates a failed disk, which makes the whole log directory
     /// unreliable. A full disk and file descriptor exhaustion are transient, and a corrupt file
     /// affects only one log.
-    pub fn blames_disk(&self) -> bool {
+    pub fn is_disk_failure(&self) -> bool {
         let Error::Io { cause, .. } = self else { return false };
         !is_out_of_descriptors(cause)
             && !is_without_room(cause)
@@ -101,7 +101,7 @@ impl Error {
                     | ErrorKind::WriteZero
                     | ErrorKind::AlreadyExists
             )
-            && !self.blames_name()
+            && !self.is_path_error()
     }
 
     /// Returns true if the disk is full (`ENOSPC`) or a quota is exceeded (`EDQUOT`).
@@ -123,7 +123,7 @@ impl Error {
 
     /// Returns true if a path is missing or has the wrong type. The cause may be a single file or
     /// the log directory itself.
-    pub fn blames_name(&self) -> bool {
+    pub fn is_path_error(&self) -> bool {
         let Error::Io { cause, .. } = self else { return false };
         matches!(
             cause.kind(),
@@ -236,10 +236,10 @@ mod tests {
             (21, false),  // EISDIR
         ] {
             let error = error(io::Error::from_raw_os_error(code));
-            assert_eq!(error.blames_disk(), blames_disk, "{code}");
-            assert_eq!(error.blames_name(), [2, 20, 21].contains(&code), "{code}");
+            assert_eq!(error.is_disk_failure(), blames_disk, "{code}");
+            assert_eq!(error.is_path_error(), [2, 20, 21].contains(&code), "{code}");
         }
-        assert!(!Error::corrupt(Path::new("/d"), "wrong").blames_disk());
+        assert!(!Error::corrupt(Path::new("/d"), "wrong").is_disk_failure());
     }
 
     #[test]

@@ -14,7 +14,7 @@ mod tests;
 
 /// Whether a topic was created, changed or deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TopicFate {
+pub enum TopicChangeKind {
     Created,
     Changed,
     Deleted,
@@ -24,7 +24,7 @@ pub enum TopicFate {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicChange {
     pub name: Arc<str>,
-    pub fate: TopicFate,
+    pub fate: TopicChangeKind,
     /// Partitions that were created, changed, or deleted with their topic.
     pub partitions: BTreeSet<i32>,
 }
@@ -166,7 +166,7 @@ impl MetadataDelta {
         let created = self.base.topics.by_id(id).is_none();
         let change = self.changes.topics.entry(id).or_insert_with(|| TopicChange {
             name: topic.name.clone(),
-            fate: if created { TopicFate::Created } else { TopicFate::Changed },
+            fate: if created { TopicChangeKind::Created } else { TopicChangeKind::Changed },
             partitions: BTreeSet::new(),
         });
         change.partitions.extend(partition);
@@ -188,7 +188,7 @@ impl MetadataDelta {
             Some(topic) => {
                 let partitions = topic.partitions.keys().copied().collect();
                 let name = name.clone();
-                let change = TopicChange { name, fate: TopicFate::Deleted, partitions };
+                let change = TopicChange { name, fate: TopicChangeKind::Deleted, partitions };
                 self.changes.topics.insert(id, change);
             }
         }
@@ -224,13 +224,13 @@ fn topic_changes(base: &MetadataImage, next: &MetadataImage) -> BTreeMap<Uuid, T
     for id in base.topics.differing_ids(&next.topics) {
         let (topic, fate, partitions) = match (base.topics.by_id(id), next.topics.by_id(id)) {
             (Some(old), Some(new)) => {
-                (new, TopicFate::Changed, differing(&old.partitions, &new.partitions))
+                (new, TopicChangeKind::Changed, differing(&old.partitions, &new.partitions))
             }
             (None, Some(new)) => {
-                (new, TopicFate::Created, new.partitions.keys().copied().collect())
+                (new, TopicChangeKind::Created, new.partitions.keys().copied().collect())
             }
             (Some(old), None) => {
-                (old, TopicFate::Deleted, old.partitions.keys().copied().collect())
+                (old, TopicChangeKind::Deleted, old.partitions.keys().copied().collect())
             }
             (None, None) => continue,
         };

@@ -14,7 +14,7 @@ pub mod replayer;
 pub mod topic_name;
 pub mod version;
 
-pub use delta::{Changes, MetadataDelta, TopicChange, TopicFate};
+pub use delta::{Changes, MetadataDelta, TopicChange, TopicChangeKind};
 pub use image::{
     ApplyError, BrokerImage, ConfigResource, Endpoint, LeaderRecovery, MetadataImage, NO_LEADER,
     PartitionImage, Provenance, ResourceType, TopicImage, Topics, directory,

@@ -63,8 +63,8 @@ impl Replayer {
             }
         }
         self.image = settled.image(provenance);
-        let is_news = self.open.is_none() || !settled.changes().is_empty();
-        Ok(is_news.then_some(settled))
+        let should_publish = self.open.is_none() || !settled.changes().is_empty();
+        Ok(should_publish.then_some(settled))
     }
 
     /// Sets the kraft.version level, which comes from the log's control records.

@@ -97,7 +97,7 @@ impl MetadataVersion {
 
     /// Returns true if records include the log directories of brokers and replicas (KIP-858).
     #[must_use]
-    pub fn tells_directories(self) -> bool {
+    pub fn supports_directories(self) -> bool {
         self >= Self(17)
     }
 
@@ -109,7 +109,7 @@ impl MetadataVersion {
 
     /// Returns true if records include eligible leader replicas (KIP-966).
     #[must_use]
-    pub fn tells_elr(self) -> bool {
+    pub fn supports_elr(self) -> bool {
         self >= Self(23)
     }
 
@@ -167,14 +167,14 @@ impl MetadataVersion {
     pub fn record_version(self, record: &MetadataRecord) -> i16 {
         match record {
             MetadataRecord::RegisterBroker(_) if self.cordons_directories() => 4,
-            MetadataRecord::RegisterBroker(_) if self.tells_directories() => 3,
+            MetadataRecord::RegisterBroker(_) if self.supports_directories() => 3,
             MetadataRecord::RegisterBroker(_) if self >= Self(8) => 2,
             MetadataRecord::RegisterBroker(_) => 1,
             MetadataRecord::BrokerRegistrationChange(_) if self.cordons_directories() => 3,
-            MetadataRecord::BrokerRegistrationChange(_) if self.tells_directories() => 2,
+            MetadataRecord::BrokerRegistrationChange(_) if self.supports_directories() => 2,
             MetadataRecord::BrokerRegistrationChange(_) => 1,
             MetadataRecord::Partition(_) | MetadataRecord::PartitionChange(_) => {
-                i16::from(self.tells_directories()) + i16::from(self.tells_elr())
+                i16::from(self.supports_directories()) + i16::from(self.supports_elr())
             }
             _ => 0,
         }

@@ -10,7 +10,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use ottla_replicas::{DirectoryNews, ReplicaManager};
+use ottla_replicas::{DirectoryEvent, ReplicaManager};
 use ottla_world::Clock;
 use tokio::runtime::Handle;
 
@@ -53,7 +53,7 @@ impl DirectoryWatch {
         let runtime = Handle::current();
         let news = self
             .partitions
-            .directory_news()
+            .directory_events()
             .ok_or_else(|| StartError::new("cannot watch log directories", "twice"))?;
         std::thread::Builder::new()
             .name("directories".to_owned())
@@ -65,7 +65,7 @@ impl DirectoryWatch {
 }
 
 impl Watching {
-    fn run(&self, news: &Receiver<DirectoryNews>, runtime: &Handle) {
+    fn run(&self, news: &Receiver<DirectoryEvent>, runtime: &Handle) {
         let mut unreported: Vec<UnreportedFailure> = Vec::new();
         let mut is_assigning = false;
         let mut is_cordoning = false;
@@ -76,15 +76,15 @@ impl Watching {
                 news.recv_timeout(REPORT_INTERVAL)
             };
             match next {
-                Ok(DirectoryNews::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-                Ok(DirectoryNews::Failed(directory)) => {
+                Ok(DirectoryEvent::Stop) | Err(RecvTimeoutError::Disconnected) => return,
+                Ok(DirectoryEvent::Failed(directory)) => {
                     let due = self.watch.clock.monotonic() + self.watch.failure_timeout;
                     if self.failed(directory) {
                         unreported.push(UnreportedFailure { directory, due });
                     }
                 }
-                Ok(DirectoryNews::Assignments) => is_assigning = true,
-                Ok(DirectoryNews::Cordoned) => is_cordoning = true,
+                Ok(DirectoryEvent::Assignments) => is_assigning = true,
+                Ok(DirectoryEvent::Cordoned) => is_cordoning = true,
                 Err(RecvTimeoutError::Timeout) => {}
             }
             if (!unreported.is_empty() || is_cordoning) && self.heartbeat(runtime) {

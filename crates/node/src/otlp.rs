@@ -37,7 +37,7 @@ const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Status codes that OTLP defines as retriable.
-const PASSING: [StatusCode; 4] = [
+const RETRIABLE_STATUSES: [StatusCode; 4] = [
     StatusCode::TOO_MANY_REQUESTS,
     StatusCode::BAD_GATEWAY,
     StatusCode::SERVICE_UNAVAILABLE,
@@ -45,7 +45,8 @@ const PASSING: [StatusCode; 4] = [
 ];
 
 /// Status codes that a single bad push can cause.
-const OF_CONTENT: [StatusCode; 2] = [StatusCode::BAD_REQUEST, StatusCode::PAYLOAD_TOO_LARGE];
+const CONTENT_ERROR_STATUSES: [StatusCode; 2] =
+    [StatusCode::BAD_REQUEST, StatusCode::PAYLOAD_TOO_LARGE];
 
 /// A client for the collector.
 pub(crate) struct Collector {
@@ -113,7 +114,7 @@ impl Collector {
             Some(status) if status.is_success() => pushes.len(),
             // Retry individually, so that one client's bad push does not drop other clients'
             // metrics.
-            Some(status) if OF_CONTENT.contains(&status) && pushes.len() > 1 => {
+            Some(status) if CONTENT_ERROR_STATUSES.contains(&status) && pushes.len() > 1 => {
                 let mut accepted = 0;
                 for push in pushes {
                     let status = self.send(push.clone(), job).await;
@@ -136,7 +137,7 @@ impl Collector {
                 .expect("the URL and the header are valid");
             let answer = self.client.exchange(request, REQUEST_TIMEOUT).await;
             match answer.map(|response| response.status()) {
-                Ok(status) if !PASSING.contains(&status) => {
+                Ok(status) if !RETRIABLE_STATUSES.contains(&status) => {
                     self.report(
                         job,
                         (!status.is_success()).then(|| format!("the collector returned {status}")),

@@ -134,7 +134,7 @@ mod tests {
         while count < 5 {
             let (image, change) = waiting.next().expect("a change");
             assert_eq!(image.topics.iter().count(), created + change.changes().topics.len());
-            created = created + change.changes().topics.len();
+            created += change.changes().topics.len();
             last = image.provenance;
             count += 1;
         }

@@ -31,8 +31,8 @@ use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
 use crate::membership::registration::registration_request;
 use crate::membership::{
-    BrokerRegistration, Heartbeats, InSyncChanges, LogStarts, Membership, Patience, check_cluster,
-    report_lost_replicas, wait_for_matching_listeners,
+    BrokerRegistration, Heartbeats, InSyncChanges, LogStarts, Membership, RetryTimeouts,
+    check_cluster, report_lost_replicas, wait_for_matching_listeners,
 };
 use crate::metadata_log::Publish;
 use crate::metadata_source::MetadataSource;
@@ -169,13 +169,13 @@ impl RunningBroker {
         // A broker is built once.
         let _ = broker.values_check.set(authentication.check());
         let _ = broker.certificates.set(authentication.certificates());
-        let patience = Patience {
+        let timeout = RetryTimeouts {
             for_controller: if membership.is_by_itself { Duration::ZERO } else { wait_max },
             for_id: wait_max.max(session_expiry),
         };
         let channel = metadata.channel();
         let replicas = Arc::clone(&partitions);
-        let registration = BrokerRegistration::register(channel, replicas, request, patience);
+        let registration = BrokerRegistration::register(channel, replicas, request, timeout);
         let registration = Arc::new(registration.await?);
         logs.epoch = registration.epoch();
         let registered = Arc::clone(&registration);
@@ -278,7 +278,7 @@ impl RunningLogs {
     pub(crate) fn close(self) {
         let Self { broker, partitions, registration, scheduler, watch, clock } = self;
         scheduler.stop();
-        partitions.stop_directory_news();
+        partitions.stop_directory_events();
         if watch.join().is_err() {
             tracing::error!("the thread that watches log directories panicked");
         }

@@ -135,7 +135,7 @@ fn tasks(
             run: TaskFunction::ReplicaManager(|partitions, now_ms| {
                 partitions.remove_deleted(now_ms);
                 // Removing the files has freed disk space.
-                partitions.look_for_journal_room();
+                partitions.retry_wal_creation();
             }),
         },
         ScheduledTask {

@@ -71,7 +71,7 @@ impl Drop for StartingLogs {
         let Some(broker) = self.broker.take() else { return };
         broker.stop_coordinating();
         broker.replicas.stop_following();
-        broker.replicas.stop_directory_news();
+        broker.replicas.stop_directory_events();
         broker.cleaner.stop();
         broker.copiers.stop();
         broker.replicas.shutdown(self.epoch, self.clock.now_ms());

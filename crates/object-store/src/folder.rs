@@ -41,12 +41,12 @@ impl Folder {
         check_key(self, key)?;
         let paths =
             Paths { object: self.root.join(key), uploads: self.root.join(UPLOADS).join(key) };
-        beside(self.url(key), move || work(&paths)).await
+        run_blocking(self.url(key), move || work(&paths)).await
     }
 }
 
 /// Runs disk I/O on the blocking thread pool.
-async fn beside<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     url: String,
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, StoreError> {
@@ -198,7 +198,7 @@ impl ObjectStore for Folder {
         let root = self.root.clone();
         let after = after.unwrap_or_default().to_owned();
         let mut page = Page { root, prefix: prefix.to_owned(), after, objects: Vec::new() };
-        beside(self.url(prefix), move || page.fill("").map(|()| page.objects)).await
+        run_blocking(self.url(prefix), move || page.fill("").map(|()| page.objects)).await
     }
 
     async fn delete(&self, key: &str) -> Result<(), StoreError> {

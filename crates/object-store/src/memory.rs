@@ -26,7 +26,7 @@ pub struct Faults {
     /// The request fails and has no effect.
     pub lost_request: u64,
     /// The request takes effect but returns an error.
-    pub lost_answer: u64,
+    pub lost_response: u64,
     /// The request returns an error but takes effect up to `late_max` later.
     pub late: u64,
     /// The request succeeds and is applied again up to `late_max` later.
@@ -60,7 +60,7 @@ type LateRequest = Box<dyn FnOnce(&mut Contents) + Send>;
 struct State {
     contents: Contents,
     faults: Faults,
-    away_until: Option<Instant>,
+    outage_until: Option<Instant>,
     /// Delayed requests by arrival time and request number.
     late: BTreeMap<(Instant, u64), LateRequest>,
     requests: u64,
@@ -95,8 +95,8 @@ impl MemoryStore {
     }
 
     /// Simulates an outage by failing all requests for the given duration.
-    pub fn go_away(&self, time: Duration) {
-        self.state().away_until = Some(Instant::now() + time);
+    pub fn start_outage(&self, time: Duration) {
+        self.state().outage_until = Some(Instant::now() + time);
     }
 
     /// Returns the keys of all objects.
@@ -159,7 +159,7 @@ impl MemoryStore {
         let one_in = |count| count != 0 && self.random.below(count) == 0;
         let failed =
             |detail: &str| Err(StoreError::Failed { url: url(key), detail: detail.into() });
-        if state.away_until.is_some_and(|until| now < until) || one_in(faults.lost_request) {
+        if state.outage_until.is_some_and(|until| now < until) || one_in(faults.lost_request) {
             return failed("the request was lost");
         }
         let is_late = one_in(faults.late);
@@ -170,7 +170,7 @@ impl MemoryStore {
             let key = key.to_owned();
             state.late.insert(due, Box::new(move |contents| drop(effect(contents, &key))));
         }
-        if one_in(faults.lost_answer) { failed("the response was lost") } else { outcome }
+        if one_in(faults.lost_response) { failed("the response was lost") } else { outcome }
     }
 }
 

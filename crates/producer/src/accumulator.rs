@@ -137,7 +137,7 @@ impl Accumulator {
                 queue.add(&self.rules, ratio, partition, content, memory, now)
             }
         }?;
-        if !self.rules.partitioning.goes_by_key(content.key) {
+        if !self.rules.partitioning.uses_key(content.key) {
             // If the record did not fit in the last batch, that batch counts as complete.
             let (bytes, is_complete) =
                 added.as_ref().map_or((0, true), |added| (added.bytes, added.batch_complete));
@@ -213,7 +213,7 @@ impl Accumulator {
                 drained.busy.push(leader);
                 continue;
             }
-            if !queue.may_go(routes.identity) {
+            if !queue.prepare_to_send(routes.identity) {
                 continue;
             }
             let left = room.entry(leader).or_insert(self.rules.request_size_max);

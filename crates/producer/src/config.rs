@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_of_kafka_are_ours_and_give_no_warning() {
+    fn defaults_match_kafka_and_cause_no_warning() {
         let mut values = keys::defaults(keys::PRODUCER);
         values.insert("bootstrap.servers".to_owned(), "a:1".to_owned());
         let configured = ProducerConfig::from_properties(&values).expect("valid");

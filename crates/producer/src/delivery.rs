@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_delivery_stands_for_records_in_a_row() {
+    async fn one_delivery_covers_consecutive_records() {
         let appended = BatchResult::Appended { base_offset: 10, append_time: None };
         let refused = || BatchResult::Failed {
             error: ErrorCode::InvalidRecord.into(),

@@ -12,7 +12,7 @@ pub(super) enum Verdict {
     /// Retry after a backoff.
     Again,
     /// Retry with a new epoch, because the broker expects a different sequence number.
-    AgainUnderNewEpoch,
+    RetryWithNewEpoch,
     /// Split the batch into smaller batches.
     Split,
     /// Fail the batch.
@@ -34,7 +34,7 @@ pub(super) fn is_unwritten(code: ErrorCode) -> bool {
 
 /// The inputs to a verdict.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Facts {
+pub(super) struct BatchContext {
     pub(super) code: ErrorCode,
     pub(super) record_count: i32,
     pub(super) retries_left: bool,
@@ -45,7 +45,7 @@ pub(super) struct Facts {
 }
 
 /// Chooses the next step.
-pub(super) fn judge(facts: &Facts) -> Verdict {
+pub(super) fn judge(facts: &BatchContext) -> Verdict {
     match (facts.code, facts.is_next) {
         (ErrorCode::None, _) => Verdict::Done,
         (ErrorCode::DuplicateSequenceNumber, Some(_)) => Verdict::Duplicate,
@@ -57,7 +57,7 @@ pub(super) fn judge(facts: &Facts) -> Verdict {
         // order.
         (ErrorCode::OutOfOrderSequenceNumber, Some(false)) => Verdict::Again,
         (ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId, Some(_)) => {
-            if facts.is_transactional { Verdict::Refused } else { Verdict::AgainUnderNewEpoch }
+            if facts.is_transactional { Verdict::Refused } else { Verdict::RetryWithNewEpoch }
         }
         (code, _) if code.is_retriable() => Verdict::Again,
         _ => Verdict::Refused,
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn verdicts() {
+    fn error_codes_map_to_batch_verdicts() {
         use ErrorCode::*;
         // code, records, retries left, is next, verdict
         let cases = [
@@ -96,9 +96,9 @@ mod tests {
             (NotLeaderOrFollower, 1, true, Option::None, Verdict::Again),
             (NotLeaderOrFollower, 1, false, Option::None, Verdict::Refused),
             (OutOfOrderSequenceNumber, 1, true, Some(false), Verdict::Again),
-            (OutOfOrderSequenceNumber, 1, true, Some(true), Verdict::AgainUnderNewEpoch),
+            (OutOfOrderSequenceNumber, 1, true, Some(true), Verdict::RetryWithNewEpoch),
             (OutOfOrderSequenceNumber, 1, true, Option::None, Verdict::Refused),
-            (UnknownProducerId, 1, true, Some(true), Verdict::AgainUnderNewEpoch),
+            (UnknownProducerId, 1, true, Some(true), Verdict::RetryWithNewEpoch),
             (MessageTooLarge, 2, false, Some(true), Verdict::Split),
             (MessageTooLarge, 1, true, Some(true), Verdict::Refused),
             (InvalidRecord, 5, true, Some(true), Verdict::Refused),
@@ -106,11 +106,12 @@ mod tests {
         ];
         for (code, record_count, retries_left, is_next, expected) in cases {
             let is_transactional = false;
-            let facts = Facts { code, record_count, retries_left, is_next, is_transactional };
+            let facts =
+                BatchContext { code, record_count, retries_left, is_next, is_transactional };
             assert_eq!(judge(&facts), expected, "{facts:?}");
-            let is_bumped = expected == Verdict::AgainUnderNewEpoch;
+            let is_bumped = expected == Verdict::RetryWithNewEpoch;
             let expected = if is_bumped { Verdict::Refused } else { expected };
-            let facts = Facts { is_transactional: true, ..facts };
+            let facts = BatchContext { is_transactional: true, ..facts };
             assert_eq!(judge(&facts), expected, "{facts:?}");
         }
     }

@@ -43,7 +43,7 @@ pub(super) struct TransactionOfBatches {
 pub(super) struct Report {
     pub(super) node: i32,
     pub(super) batches: Vec<SealedBatch>,
-    pub(super) outcome: Result<Answers, Failure>,
+    pub(super) outcome: Result<PartitionResponses, Failure>,
 }
 
 /// The failure of a whole request.
@@ -67,7 +67,7 @@ impl Failure {
 
 /// The broker's results by partition; none with `acks=0`.
 #[derive(Default)]
-pub(super) struct Answers {
+pub(super) struct PartitionResponses {
     pub(super) by_partition: HashMap<TopicPartition, PartitionProduceResponse>,
     /// Throttle time (KIP-219).
     pub(super) throttle: Duration,
@@ -88,7 +88,10 @@ pub(super) async fn run(
         let pending = match begun {
             Ok(Some(pending)) => pending,
             settled => {
-                let outcome = settled.map(|_| Answers { unanswered: true, ..Answers::default() });
+                let outcome = settled.map(|_| PartitionResponses {
+                    unanswered: true,
+                    ..PartitionResponses::default()
+                });
                 // The sender exits only after all batches have completed.
                 let _ = events.send(Event::Answered(Report { node, batches, outcome })).await;
                 continue;
@@ -165,7 +168,10 @@ fn request(shipment: &Shipment, acks: Acks, version: i16, timeout: Duration) -> 
     }
 }
 
-fn by_partition(response: ProduceResponse, topic_ids: &HashMap<Arc<str>, Uuid>) -> Answers {
+fn by_partition(
+    response: ProduceResponse,
+    topic_ids: &HashMap<Arc<str>, Uuid>,
+) -> PartitionResponses {
     let mut by_partition = HashMap::new();
     for topic in response.responses {
         let name: Arc<str> = if topic.name.is_empty() {
@@ -182,5 +188,5 @@ fn by_partition(response: ProduceResponse, topic_ids: &HashMap<Arc<str>, Uuid>) 
     }
     let throttle =
         Duration::from_millis(u64::from(response.throttle_time_ms.max(0).unsigned_abs()));
-    Answers { by_partition, throttle, unanswered: false }
+    PartitionResponses { by_partition, throttle, unanswered: false }
 }

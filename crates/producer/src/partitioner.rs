@@ -39,14 +39,14 @@ struct Sticky {
 
 impl Partitioning {
     /// Returns whether the record's key determines its partition.
-    pub(super) fn goes_by_key(self, key: Option<&[u8]>) -> bool {
+    pub(super) fn uses_key(self, key: Option<&[u8]>) -> bool {
         key.is_some() && matches!(self, Self::BuiltIn { ignore_keys: false, .. })
     }
 
     /// Returns whether a record that would start a new batch may switch partitions, now that the
     /// previous batch is complete.
-    pub(super) fn may_move_on(self, record: &RecordRef<'_>) -> bool {
-        let is_sticky = matches!(self, Self::BuiltIn { .. }) && !self.goes_by_key(record.key);
+    pub(super) fn may_switch_partition(self, record: &RecordRef<'_>) -> bool {
+        let is_sticky = matches!(self, Self::BuiltIn { .. }) && !self.uses_key(record.key);
         is_sticky && record.partition.is_none()
     }
 }
@@ -65,7 +65,7 @@ impl Partitioner {
         chance: impl Fn() -> u64,
     ) -> i32 {
         let count = choice.partition_count.max(1);
-        if let Some(key) = choice.key.filter(|_| self.partitioning.goes_by_key(choice.key)) {
+        if let Some(key) = choice.key.filter(|_| self.partitioning.uses_key(choice.key)) {
             return partition_for_key(key, count);
         }
         if !self.topics.contains_key(choice.topic) {

@@ -43,13 +43,13 @@ pub struct Producer {
     pub(super) shared: Arc<Shared>,
     memory: Arc<Semaphore>,
     memory_total: usize,
-    _life: Arc<Life>,
+    _life: Arc<SenderGuard>,
 }
 
 /// Stops the sender when the last clone of the producer is dropped.
-struct Life(Arc<Shared>);
+struct SenderGuard(Arc<Shared>);
 
-impl Drop for Life {
+impl Drop for SenderGuard {
     fn drop(&mut self) {
         self.0.is_dropped.store(true, Ordering::Release);
         begin_closing(&self.0);
@@ -102,7 +102,7 @@ impl Producer {
         });
         tokio::spawn(Sender::new(Arc::clone(&shared)).run());
         Self {
-            _life: Arc::new(Life(Arc::clone(&shared))),
+            _life: Arc::new(SenderGuard(Arc::clone(&shared))),
             shared,
             memory: Arc::new(Semaphore::new(memory_total)),
             memory_total,
@@ -389,7 +389,7 @@ impl Producer {
             .add(chosen, content, memory, now)
             .map_err(|error| Error::Misuse { detail: error.to_string() })?;
         let Some(mut added) = added else {
-            if self.shared.config.partitioning.may_move_on(record) {
+            if self.shared.config.partitioning.may_switch_partition(record) {
                 *partition = None;
             }
             return Ok(Attempt::NeedsMemory);

@@ -23,7 +23,7 @@ use super::availability::Availability;
 use super::batch::{Millis, SealedBatch};
 use super::config::ProducerConfig;
 use super::delivery::BatchResult;
-use super::judge::{Facts, Verdict, is_unwritten, judge};
+use super::judge::{BatchContext, Verdict, is_unwritten, judge};
 use super::link::{self, Failure, Report, Shipment, TransactionOfBatches};
 use super::metrics;
 use super::sequences::Identity;
@@ -345,7 +345,7 @@ impl Sender {
         batch.attempts += 1;
         batch.may_be_written |= code.is_error() && !is_unwritten(code);
         let is_next = batch.base_sequence.map(|_| self.shared.accumulator.lock().is_next(&batch));
-        let facts = Facts {
+        let facts = BatchContext {
             code,
             record_count: batch.count,
             retries_left: self.retries_left(&batch),
@@ -362,7 +362,7 @@ impl Sender {
             }
             Verdict::Duplicate => self.appended(batch, -1, None),
             Verdict::Again => self.send_again(batch),
-            Verdict::AgainUnderNewEpoch => {
+            Verdict::RetryWithNewEpoch => {
                 self.shared.accumulator.lock().sequences_differ(&batch.partition);
                 self.send_again(batch);
             }

@@ -96,8 +96,8 @@ impl Quorum {
         if !self.learn_leader(epoch, leader, endpoints) {
             return Some(false);
         }
-        let has_learnt = before != (self.epoch, self.leader_id(), self.role());
-        (error != ErrorCode::None.code() || before.0 < epoch).then_some(has_learnt)
+        let has_learned = before != (self.epoch, self.leader_id(), self.role());
+        (error != ErrorCode::None.code() || before.0 < epoch).then_some(has_learned)
     }
 
     /// Returns the known leader and its address on a listener. A remote leader with no known

@@ -116,7 +116,7 @@ struct Version {
 #[derive(Clone)]
 struct Latest {
     /// When the version was fetched.
-    asked: Instant,
+    fetched_at: Instant,
     version: Version,
 }
 
@@ -305,7 +305,7 @@ impl RegistryClient {
             |at: &Instant| self.config.latest_ttl.is_none_or(|limit| at.elapsed() < limit);
         let key = (subject.to_owned(), wanted.clone());
         if let Some(latest) = self.cache.lock().latest.get(&key)
-            && is_fresh(&latest.asked)
+            && is_fresh(&latest.fetched_at)
         {
             return Ok(latest.version.clone());
         }
@@ -318,13 +318,13 @@ impl RegistryClient {
                 .map(|(key, value)| format!("&key={}&value={}", escaped(key), escaped(value)));
             format!("/subjects/{subject}/metadata?deleted=true{}", pairs.collect::<String>())
         };
-        let version = self.ask_version(&path).await?;
-        let latest = Latest { asked: Instant::now(), version: version.clone() };
+        let version = self.fetch_version(&path).await?;
+        let latest = Latest { fetched_at: Instant::now(), version: version.clone() };
         self.cache.lock().latest.insert(key, latest);
         Ok(version)
     }
 
-    async fn ask_version(&self, path: &str) -> Result<Version, ClientError> {
+    async fn fetch_version(&self, path: &str) -> Result<Version, ClientError> {
         let details = self.get::<Answer>(path).await?.found()?;
         let registered = Arc::new(details.version_of_subject()?);
         Ok(Version { registered, details: Arc::new(details) })
@@ -355,7 +355,7 @@ impl RegistryClient {
             return Ok(version.clone());
         }
         let path = format!("/subjects/{}/versions/{number}?deleted=true", escaped(subject));
-        let version = self.ask_version(&path).await?;
+        let version = self.fetch_version(&path).await?;
         self.cache.lock().versions.insert(key, version.clone());
         Ok(version)
     }

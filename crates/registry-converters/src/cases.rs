@@ -82,21 +82,21 @@ fn hexadecimal(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn avro_is_that_of_confluents_converter() {
+fn avro_matches_confluents_converter() {
     assert_eq!(Avro::TYPE, SchemaType::Avro);
     let found = differences::<Avro>("avro", hexadecimal);
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 #[test]
-fn json_schema_is_that_of_confluents_converter() {
+fn json_schema_matches_confluents_converter() {
     let found =
         differences::<JsonSchema>("json", |bytes| String::from_utf8_lossy(bytes).into_owned());
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 #[test]
-fn protobuf_is_that_of_confluents_converter() {
+fn protobuf_matches_confluents_converter() {
     let found = differences::<Protobuf>("protobuf", hexadecimal);
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
@@ -156,7 +156,7 @@ fn schemas_and_data_are_read_as_by_confluents_converter() {
 /// Each type has two fields of the next type. Expanding every use would create 2^25 copies of the
 /// last type.
 #[test]
-fn types_that_others_use_often_are_understood_once() {
+fn frequently_referenced_types_are_converted_once() {
     const TYPES: usize = 25;
     let message = |index: usize| {
         let next = index + 1;

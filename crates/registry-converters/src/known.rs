@@ -26,8 +26,8 @@ impl<K: Ord> Known<K> {
     }
 
     /// Records a reference to the enclosing struct at the given depth.
-    pub fn lead_to(&mut self, place: usize) {
-        self.outermost = self.outermost.min(place);
+    pub fn lead_to(&mut self, depth: usize) {
+        self.outermost = self.outermost.min(depth);
     }
 
     /// Starts a struct. Pass the result to [`leave`](Self::leave).
@@ -36,8 +36,8 @@ impl<K: Ord> Known<K> {
     }
 
     /// Finishes the struct at the given depth, and caches it if it is self-contained.
-    pub fn leave(&mut self, outer: usize, place: usize, key: K, schema: &Schema) {
-        if self.outermost >= place {
+    pub fn leave(&mut self, outer: usize, depth: usize, key: K, schema: &Schema) {
+        if self.outermost >= depth {
             self.structs.insert(key, schema.clone());
             self.outermost = outer;
         } else {

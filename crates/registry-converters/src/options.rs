@@ -113,10 +113,10 @@ pub fn protobuf() -> ConfigDef {
 /// # Errors
 /// A setting has an unsupported value.
 pub fn check(properties: &Properties) -> Result<(), ConnectError> {
-    for (name, served) in FIXED {
+    for (name, supported) in FIXED {
         let given = properties.get(name).map(|value| value.trim());
-        if given.is_some_and(|given| !given.eq_ignore_ascii_case(served)) {
-            return Err(ConnectError::config(format!("{name} can only be {served} here")));
+        if given.is_some_and(|given| !given.eq_ignore_ascii_case(supported)) {
+            return Err(ConnectError::config(format!("{name} can only be {supported} here")));
         }
     }
     Ok(())

@@ -136,8 +136,8 @@ impl GroupProtocolHandler for Protocol {
             });
             Some((member.member_id, identity.ok()?))
         });
-        let told = elect_each(&known.collect::<Vec<_>>()).into_iter();
-        let assignments = told.map(|(id, outcome)| (id, encoded(&outcome))).collect();
+        let results = elect_each(&known.collect::<Vec<_>>()).into_iter();
+        let assignments = results.map(|(id, outcome)| (id, encoded(&outcome))).collect();
         Box::pin(async move { Ok(assignments) })
     }
 }

@@ -18,7 +18,7 @@ pub(crate) struct Refusal {
 pub(crate) enum Repeat {
     Never,
     /// The request may have taken effect, so retry only if it is idempotent.
-    IfSame,
+    IfIdempotent,
     /// The request did not take effect.
     Always,
 }

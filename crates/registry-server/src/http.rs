@@ -203,7 +203,7 @@ fn reads(app: &Arc<App>) -> Router<Arc<App>> {
         .route("/associations/resources/{id}", get(associations::of_resource))
         .route("/associations/resources/{id}/{name}", get(associations::of_named_resource))
         .route("/associations:batchGet", post(associations::of_resources))
-        .route_layer(from_fn_with_state(Arc::clone(app), forward::look_again))
+        .route_layer(from_fn_with_state(Arc::clone(app), forward::retry_not_found))
 }
 
 /// Returns the routes that change the state.

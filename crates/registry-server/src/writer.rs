@@ -143,7 +143,7 @@ impl Writer {
             producer.commit_transaction().await?;
             self.store.applied_to(end).await
         };
-        committed.await.map_err(|error| interrupted(error, Repeat::IfSame))
+        committed.await.map_err(|error| interrupted(error, Repeat::IfIdempotent))
     }
 }
 

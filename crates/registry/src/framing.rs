@@ -72,7 +72,7 @@ impl SchemaId {
 pub struct Framed<'a> {
     pub id: SchemaId,
     /// The bytes that follow the ID, if the ID is stored outside the payload.
-    behind_id: Option<&'a [u8]>,
+    after_id: Option<&'a [u8]>,
     data: &'a [u8],
 }
 
@@ -83,8 +83,8 @@ impl<'a> Framed<'a> {
     pub fn read(header: Option<&'a [u8]>, bytes: &'a [u8]) -> Option<Self> {
         let (id, rest) = SchemaId::split(header.unwrap_or(bytes))?;
         Some(match header {
-            Some(_) => Self { id, behind_id: Some(rest), data: bytes },
-            None => Self { id, behind_id: None, data: rest },
+            Some(_) => Self { id, after_id: Some(rest), data: bytes },
+            None => Self { id, after_id: None, data: rest },
         })
     }
 
@@ -92,7 +92,7 @@ impl<'a> Framed<'a> {
     /// separately.
     #[must_use]
     pub fn known(id: SchemaId, indexes: &'a [u8], data: &'a [u8]) -> Self {
-        Self { id, behind_id: Some(indexes), data }
+        Self { id, after_id: Some(indexes), data }
     }
 
     /// Returns the Avro or JSON payload.
@@ -105,7 +105,7 @@ impl<'a> Framed<'a> {
     /// invalid.
     #[must_use]
     pub fn message(self) -> Option<(Vec<usize>, &'a [u8])> {
-        match self.behind_id {
+        match self.after_id {
             Some(indexes) => read_indexes(indexes).map(|(indexes, _)| (indexes, self.data)),
             None => read_indexes(self.data),
         }
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_stand_in_front_of_data_or_in_a_header() {
+    fn ids_are_read_from_the_prefix_or_a_header() {
         let guid = Guid::from([7; 16]);
         for (id, size) in [(SchemaId::Id(258), 5), (SchemaId::Guid(guid), 17)] {
             let mut header = Vec::new();

@@ -118,7 +118,7 @@ fn processor_ns() -> u64 {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn protobuf_schemas_are_read_in_a_time_that_grows_as_they_do() {
+fn protobuf_schemas_are_parsed_in_linear_time() {
     const FEW: usize = 5_000;
     let many = |count: usize, part: fn(usize) -> String| (0..count).map(part).collect::<String>();
     let kinds: [(&str, fn(usize) -> String, &str); 6] = [

@@ -487,7 +487,7 @@ fn records_have_the_bytes_of_confluent() {
 }
 
 #[test]
-fn what_a_subject_has_is_answered_in_every_mode() {
+fn existing_schema_is_returned_in_every_mode() {
     check(vec![
         (register("s", A), "1/1"),
         (mode(Some("s"), Mode::Readonly), "done"),
@@ -511,7 +511,7 @@ fn import_begins_without_what_was_deleted() {
 }
 
 #[test]
-fn newer_version_repeats_text_and_tells_its_number() {
+fn new_version_reuses_the_schema_and_records_its_number() {
     let of = |schema: SchemaRequest, version| Request::Register {
         subject: Subject::parse("s"),
         schema,
@@ -606,7 +606,7 @@ fn tags_make_a_new_version() {
 }
 
 #[test]
-fn lost_answers_about_tags_make_no_second_version() {
+fn retried_tag_request_creates_no_second_version() {
     let mut registry = check(vec![(register("s", A), "1/1")]);
     let subject = Subject::parse("s");
     let tags = |tag: &str| TagChanges {
@@ -642,7 +642,7 @@ fn lost_answers_about_tags_make_no_second_version() {
 }
 
 #[test]
-fn unknown_records_are_passed_over() {
+fn unknown_records_are_skipped() {
     assert!(
         Record::decode(br#"{"keytype":"CONTEXT","tenant":"t","magic":0}"#, Some(b"{}"))
             .unwrap()
@@ -713,7 +713,7 @@ fn deletions_end_the_very_keys_that_other_programs_wrote() {
 }
 
 #[test]
-fn keys_that_still_hold_what_was_deleted_are_ended_with_the_next_change() {
+fn stale_keys_get_tombstones_with_the_next_change() {
     let old = r#"{"subject":"s","version":1,"magic":1,"keytype":"SCHEMA"}"#;
     let value = r#"{"subject":"s","version":1,"id":1,"schema":"\"string\"","deleted":true}"#;
     let mut registry = Registry::default();
@@ -794,7 +794,7 @@ fn schemas_of_two_types_with_one_text_are_both_found() {
 }
 
 #[test]
-fn schemas_that_refer_to_each_other_in_long_rows_are_refused() {
+fn long_reference_chains_are_rejected() {
     let mut registry = Registry::default();
     let schema = |number: i32| match number {
         0 => "message M0 {}".to_owned(),

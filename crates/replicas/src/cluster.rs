@@ -96,7 +96,7 @@ impl Cluster {
 
     /// Asks the object storage managers to reconcile their tasks with the partitions' roles and
     /// settings.
-    pub fn review_duties(&self) {
+    pub fn reconcile_storage_tasks(&self) {
         if let Some(remote) = &*self.remote.load() {
             remote.request_review();
         }

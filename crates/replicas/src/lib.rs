@@ -45,7 +45,7 @@ pub use partition::{
 };
 pub use remote::{RemoteCounts, RemotePartitionReport, RemoteReport, RemoteStorageParts};
 pub use replica_manager::{
-    Copiers, DirectoryNews, DirectorySettings, Environment, LoadError, LoadingProgress,
+    Copiers, DirectoryEvent, DirectorySettings, Environment, LoadError, LoadingProgress,
     OpenDirectory, Placement, ReplicaManager, ReplicaManagerParts, TopicReplicas,
     assignment_request,
 };

@@ -83,7 +83,7 @@ impl Throttle {
     /// Returns how long a partition must wait before transferring more, or `None` if it can
     /// proceed.
     pub fn wait(&self, topic: &str, partition: i32, now: Duration) -> Option<Duration> {
-        if !self.holds_for(topic, partition) {
+        if !self.applies_to(topic, partition) {
             return None;
         }
         match self.bytes_per_second_max.load(Ordering::Relaxed) {
@@ -99,7 +99,7 @@ impl Throttle {
     /// Charges bytes transferred for a partition.
     pub fn spend(&self, topic: &str, partition: i32, bytes: usize, now: Duration) {
         let rate = self.bytes_per_second_max.load(Ordering::Relaxed);
-        if matches!(rate, 0 | NO_LIMIT) || !self.holds_for(topic, partition) {
+        if matches!(rate, 0 | NO_LIMIT) || !self.applies_to(topic, partition) {
             return;
         }
         let time = Duration::try_from_secs_f64(bytes as f64 / rate as f64);
@@ -107,7 +107,7 @@ impl Throttle {
         *paid_until = (*paid_until).max(now).saturating_add(time.unwrap_or(Duration::MAX));
     }
 
-    fn holds_for(&self, topic: &str, partition: i32) -> bool {
+    fn applies_to(&self, topic: &str, partition: i32) -> bool {
         self.is_used.load(Ordering::Relaxed)
             && self.by_topic.read().get(topic).is_some_and(|throttled| match throttled {
                 Throttled::All => true,

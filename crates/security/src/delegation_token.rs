@@ -80,22 +80,22 @@ impl DelegationTokens {
     /// Fails if a renewer is not a `User` principal.
     pub fn create(
         &self,
-        wish: NewToken<'_>,
+        new_token: NewToken<'_>,
         token_id: String,
         now_ms: i64,
     ) -> Result<DelegationTokenRecord, ErrorCode> {
-        if !wish.renewers.iter().all(Principal::is_user) {
+        if !new_token.renewers.iter().all(Principal::is_user) {
             return Err(ErrorCode::InvalidPrincipalType);
         }
-        let lifetime = match wish.lifetime_max_ms {
+        let lifetime = match new_token.lifetime_max_ms {
             ..=0 => self.lifetime_max_ms,
             wanted => wanted.min(self.lifetime_max_ms),
         };
         let max_timestamp = now_ms.saturating_add(lifetime);
         Ok(DelegationTokenRecord {
-            owner: wish.owner.to_string(),
-            requester: wish.requester.to_string(),
-            renewers: wish.renewers.iter().map(ToString::to_string).collect(),
+            owner: new_token.owner.to_string(),
+            requester: new_token.requester.to_string(),
+            renewers: new_token.renewers.iter().map(ToString::to_string).collect(),
             issue_timestamp: now_ms,
             max_timestamp,
             expiration_timestamp: max_timestamp.min(now_ms.saturating_add(self.renewal_ms)),
@@ -199,8 +199,9 @@ mod tests {
         let owner = Principal::user("alice");
         let requester = Principal::user("admin");
         let renewers = &[Principal::user("bob")];
-        let wish = NewToken { owner: &owner, requester: &requester, renewers, lifetime_max_ms };
-        tokens().create(wish, "id".to_owned(), 1000).expect("a token")
+        let new_token =
+            NewToken { owner: &owner, requester: &requester, renewers, lifetime_max_ms };
+        tokens().create(new_token, "id".to_owned(), 1000).expect("a token")
     }
 
     #[test]
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn owners_and_renewers_alone_change_a_token() {
+    fn only_owners_and_renewers_can_change_a_token() {
         let token = token(-1);
         let tokens = tokens();
         for (name, allowed) in [("alice", true), ("bob", true), ("admin", false)] {
@@ -258,8 +259,8 @@ mod tests {
     fn renewers_are_users() {
         let owner = Principal::user("alice");
         let renewers = &[Principal::new("Group", "g")];
-        let wish = NewToken { owner: &owner, requester: &owner, renewers, lifetime_max_ms: 1 };
-        let refused = tokens().create(wish, "id".to_owned(), 0);
+        let new_token = NewToken { owner: &owner, requester: &owner, renewers, lifetime_max_ms: 1 };
+        let refused = tokens().create(new_token, "id".to_owned(), 0);
         assert_eq!(refused, Err(ErrorCode::InvalidPrincipalType));
     }
 }

@@ -244,14 +244,16 @@ impl ReaderSettings {
         };
         let missed = match &self.latest {
             None => self.rules.missed(details.rule_set.as_ref(), Work::Read),
-            Some(wanted) => self.missed_on_the_way(registry, &subject, &details, wanted).await?,
+            Some(wanted) => {
+                self.missed_migration_rules(registry, &subject, &details, wanted).await?
+            }
         };
         Ok(ReaderSchema { subject, details, parsed, missed })
     }
 
     /// Returns the rules that would have to run to migrate data from its version to the latest
     /// version.
-    async fn missed_on_the_way(
+    async fn missed_migration_rules(
         &self,
         registry: &RegistryClient,
         subject: &str,

@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_stand_where_confluents_classes_put_them() {
+    fn id_location_follows_confluents_class_names() {
         let place = |text: &str| {
             let read = WriterSettings::from_properties(Field::Key, &properties(text));
             read.map(|settings| settings.id_place)
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_find_ids_where_they_are_told() {
+    fn readers_find_ids_in_the_configured_location() {
         let header = [0, 0, 0, 0, 7];
         let bytes = [0, 0, 0, 0, 8];
         let id = |text: &str| {

@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn associations_count_unless_another_strategy_is_named() {
+    fn associations_apply_unless_another_strategy_is_set() {
         let read = |text: &str| {
             let pairs = text
                 .split_whitespace()

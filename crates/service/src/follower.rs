@@ -13,10 +13,10 @@ use crate::{Positions, StateTopic};
 
 /// Poll timeout while a caller is waiting. It is short because a transaction marker advances the
 /// position without returning a record.
-const HURRY: Duration = Duration::from_millis(2);
+const FAST_POLL_TIMEOUT: Duration = Duration::from_millis(2);
 const IDLE: Duration = Duration::from_secs(30);
 /// Backoff after a failed poll.
-const AFTER_FAILURE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A callback that applies records, in offset order within each partition.
 pub type Apply = Box<dyn FnMut(&[ConsumerRecord]) + Send>;
@@ -116,7 +116,7 @@ async fn follow(
         let is_awaited = Arc::strong_count(&waiting) > 2;
         let polled = tokio::select! {
             biased;
-            polled = consumer.poll(if is_awaited { HURRY } else { IDLE }) => polled,
+            polled = consumer.poll(if is_awaited { FAST_POLL_TIMEOUT } else { IDLE }) => polled,
             // Publish the positions here too. Otherwise frequent callers could keep restarting the
             // poll and never see progress.
             () = waiting.notified() => Ok(Vec::new()),
@@ -138,7 +138,7 @@ async fn follow(
             Err(error) => {
                 let topic = topic.name.as_str();
                 tracing::warn!(%error, topic, "cannot read the service's state topic, will retry");
-                tokio::time::sleep(AFTER_FAILURE).await;
+                tokio::time::sleep(RETRY_BACKOFF).await;
                 continue;
             }
         }

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_tell_which_values_are_secrets() {
+    fn secrets_are_detected_by_setting_name() {
         for key in [
             "ssl.key.password",
             "sasl.oauthbearer.assertion.private.key.passphrase",
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_shown_without_their_logins() {
+    fn url_credentials_are_redacted() {
         for (text, shown) in [
             ("https://name:password@host:1/a", "https://[hidden]@host:1/a"),
             ("https://name:pass/word@host/a", "https://[hidden]@host/a"),

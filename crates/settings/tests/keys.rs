@@ -9,7 +9,7 @@ fn key(kind: Kind, rule: Rule) -> Key {
 }
 
 #[test]
-fn refusals_have_the_words_of_kafka() {
+fn invalid_values_return_kafkas_error_messages() {
     for (kind, rule, value, reason) in [
         (Kind::Int, Rule::Any, "x", "Not a number of type INT"),
         (Kind::Int, Rule::Any, "3000000000", "Not a number of type INT"),
@@ -142,7 +142,7 @@ fn reviews_name_what_is_unknown_idle_or_refused() {
 }
 
 #[test]
-fn tables_tell_defaults_values_and_effects() {
+fn tables_show_defaults_values_and_effects() {
     assert_eq!(
         page::rows(&KEYS[1..]),
         "| key | default | values | what it does |\n|---|---|---|---|\n\

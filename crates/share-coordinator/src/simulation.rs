@@ -44,7 +44,7 @@ struct Share {
     position: (i64, i32),
 }
 
-enum Asked {
+enum PendingRequest {
     Initialize { share: usize, state_epoch: i32 },
     Read { share: usize, leader_epoch: i32 },
     Write { share: usize, part: Write, is_fenced: bool },
@@ -55,7 +55,7 @@ struct World {
     dice: Dice,
     trial: Trial<ShareSubject>,
     shares: [Share; PARTITIONS],
-    pending: BTreeMap<Token, Asked>,
+    pending: BTreeMap<Token, PendingRequest>,
     /// Writes that may be delivered again.
     late: Vec<(usize, Write)>,
     crashes: usize,
@@ -87,7 +87,7 @@ impl World {
         }
     }
 
-    fn ask(&mut self, request: Request, asked: Asked) {
+    fn ask(&mut self, request: Request, asked: PendingRequest) {
         let token = self.trial.ask(|_| request);
         self.pending.insert(token, asked);
         self.settle();
@@ -107,15 +107,15 @@ impl World {
         }
     }
 
-    fn check(&mut self, asked: Asked, answer: Response) {
+    fn check(&mut self, asked: PendingRequest, answer: Response) {
         match (asked, answer) {
-            (Asked::Initialize { share, state_epoch }, Response::Initialized(answer)) => {
+            (PendingRequest::Initialize { share, state_epoch }, Response::Initialized(answer)) => {
                 assert_eq!(answer.error_code, ErrorCode::None.code());
                 let leader_epoch = self.shares[share].leader_epoch;
                 self.shares[share] =
                     Share { state_epoch, leader_epoch, position: (0, 0), ..Share::default() };
             }
-            (Asked::Read { share, leader_epoch }, Response::Read(answer)) => {
+            (PendingRequest::Read { share, leader_epoch }, Response::Read(answer)) => {
                 if answer.error_code == ErrorCode::None.code() {
                     self.check_state(share, &answer);
                     let share = &mut self.shares[share];
@@ -123,7 +123,7 @@ impl World {
                     share.leaders.push((leader_epoch, answer.start_offset));
                 }
             }
-            (Asked::Write { share, part, is_fenced }, Response::Written(answer)) => {
+            (PendingRequest::Write { share, part, is_fenced }, Response::Written(answer)) => {
                 if answer.error_code != ErrorCode::None.code() {
                     self.refused += 1;
                     return;
@@ -132,7 +132,7 @@ impl World {
                 self.accepted += 1;
                 self.shares[share].accept(&part);
             }
-            (Asked::Redundant, Response::RedundantOffset(offset)) => {
+            (PendingRequest::Redundant, Response::RedundantOffset(offset)) => {
                 let nothing = PartitionKey { partition: -1, ..key(0) };
                 self.shortened += offset as usize;
                 self.trial.rewrite(|log| {
@@ -189,7 +189,7 @@ impl World {
             }
             17 => self.trial.depose(self.dice.below(3) as usize),
             18 => self.trial.pass(self.dice.below(1_500) as i32),
-            19 => self.ask(Request::RedundantOffset, Asked::Redundant),
+            19 => self.ask(Request::RedundantOffset, PendingRequest::Redundant),
             20 => self.trial.lags = !self.trial.lags,
             _ => self.trial.commit_appends(self.dice.below(4) as usize),
         }
@@ -202,7 +202,7 @@ impl World {
     fn is_read(&self, at: usize) -> bool {
         self.pending
             .values()
-            .any(|asked| matches!(asked, Asked::Read { share, .. } if *share == at))
+            .any(|asked| matches!(asked, PendingRequest::Read { share, .. } if *share == at))
     }
 
     /// Sends or retries a pending reinitialization. No leader reads until it succeeds.
@@ -214,7 +214,7 @@ impl World {
             start_offset: 0,
             ..Default::default()
         };
-        let asked = Asked::Initialize { share, state_epoch };
+        let asked = PendingRequest::Initialize { share, state_epoch };
         self.ask(Request::Initialize(key(share), part), asked);
     }
 
@@ -229,7 +229,7 @@ impl World {
             leader_epoch,
             ..Default::default()
         };
-        self.ask(Request::Read(key(share), part), Asked::Read { share, leader_epoch });
+        self.ask(Request::Read(key(share), part), PendingRequest::Read { share, leader_epoch });
     }
 
     /// Sends a write from one of the leaders, usually the latest.
@@ -274,7 +274,7 @@ impl World {
         let is_fenced =
             part.state_epoch < known.state_epoch || part.leader_epoch < known.fenced_below;
         let request = Request::Write(key(share), part.clone());
-        self.ask(request, Asked::Write { share, part, is_fenced });
+        self.ask(request, PendingRequest::Write { share, part, is_fenced });
     }
 
     /// Stops all faults, then checks that each leader can read and that a reloaded coordinator has
@@ -290,7 +290,7 @@ impl World {
             let fenced_below = self.shares[share].fenced_below;
             assert_eq!(fenced_below, self.shares[share].leader_epoch, "the last leader has read");
         }
-        let (running, loaded) = self.trial.beside_loaded();
+        let (running, loaded) = self.trial.running_and_replayed();
         for (key, known) in &running.partitions {
             let loaded = &loaded.partitions[key];
             assert_eq!(known.batches, loaded.batches);

@@ -47,7 +47,7 @@ pub struct AcquiredRange {
 
 /// An acquisition in progress: the ranges so far and the remaining limits.
 struct Acquired<'a> {
-    wish: &'a Acquisition,
+    request: &'a Acquisition,
     limits: Limits,
     now: Duration,
     held: HeldBack,
@@ -65,16 +65,16 @@ impl SharePartition {
     /// fetch offset.
     pub fn acquire(
         &mut self,
-        wish: &Acquisition,
+        request: &Acquisition,
         batches: &[LogBatch],
         now: Duration,
     ) -> Vec<AcquiredRange> {
         let limits = self.limits;
         let held = self.held_back();
-        let left = wish.records_max;
+        let left = request.records_max;
         let mut acquired =
-            Acquired { wish, limits, now, held, left, part_left: None, ranges: Vec::new() };
-        let mut next = wish.fetch_offset;
+            Acquired { request, limits, now, held, left, part_left: None, ranges: Vec::new() };
+        let mut next = request.fetch_offset;
         for batch in batches {
             // A full window cannot grow, but offsets already in it can be acquired again.
             let last = if self.has_room() {
@@ -130,18 +130,20 @@ impl SharePartition {
             // Possible poison records are never delivered together with other records.
             let part = match (part, acquired.part_left) {
                 (part, None) if part.is_none() || acquired.ranges.is_empty() => part,
-                (Some(_), Some(left)) if acquired.goes_on_with(first, deliveries + 1) => Some(left),
+                (Some(_), Some(left)) if acquired.extends_last_range(first, deliveries + 1) => {
+                    Some(left)
+                }
                 _ => return false,
             };
             let mut last = last.min(first + part.unwrap_or(i64::MAX - first) - 1);
-            if acquired.wish.is_exact {
+            if acquired.request.is_exact {
                 last = last.min(first + acquired.left - 1);
             }
             acquired.left -= last - first + 1;
             self.window.update(first, last, |run| acquired.take(run));
             acquired.note(first, last, deliveries + 1);
             acquired.part_left = part.map(|part| part - (last - first + 1));
-            if acquired.part_left == Some(0) || (acquired.wish.is_exact && acquired.left <= 0) {
+            if acquired.part_left == Some(0) || (acquired.request.is_exact && acquired.left <= 0) {
                 return false;
             }
         }
@@ -185,7 +187,7 @@ impl Acquired<'_> {
     fn take(&self, run: &mut Run) {
         run.deliveries += 1;
         run.state = State::Acquired(Lock {
-            member: Arc::clone(&self.wish.member),
+            member: Arc::clone(&self.request.member),
             until: Some(self.now + self.limits.lock_duration),
             outcome: None,
         });
@@ -193,7 +195,7 @@ impl Acquired<'_> {
 
     /// Returns true if the records directly follow the last acquired range and have the same
     /// delivery count.
-    fn goes_on_with(&self, first_offset: i64, delivery_count: i16) -> bool {
+    fn extends_last_range(&self, first_offset: i64, delivery_count: i16) -> bool {
         self.ranges.last().is_some_and(|last| {
             last.last_offset + 1 == first_offset && last.delivery_count == delivery_count
         })
@@ -201,11 +203,11 @@ impl Acquired<'_> {
 
     /// Adds acquired records to the last range, or starts a new range.
     fn note(&mut self, first_offset: i64, last_offset: i64, delivery_count: i16) {
-        let goes_on = self.goes_on_with(first_offset, delivery_count);
+        let is_contiguous = self.extends_last_range(first_offset, delivery_count);
         match self.ranges.last_mut() {
             Some(last)
-                if goes_on
-                    && last.last_offset - last.first_offset + 1 < self.wish.range_records =>
+                if is_contiguous
+                    && last.last_offset - last.first_offset + 1 < self.request.range_records =>
             {
                 last.last_offset = last_offset;
             }
@@ -263,9 +265,10 @@ mod tests {
     ) -> Vec<(i64, i64, i16)> {
         let Some(fetch_offset) = partition.fetch_offset() else { return Vec::new() };
         let member = Arc::from("m");
-        let wish = Acquisition { member, fetch_offset, records_max, range_records: 10, is_exact };
+        let request =
+            Acquisition { member, fetch_offset, records_max, range_records: 10, is_exact };
         let from = batches.partition_point(|batch| batch.last_offset < fetch_offset);
-        let ranges = partition.acquire(&wish, &batches[from..], Duration::ZERO);
+        let ranges = partition.acquire(&request, &batches[from..], Duration::ZERO);
         ranges.iter().map(|it| (it.first_offset, it.last_offset, it.delivery_count)).collect()
     }
 

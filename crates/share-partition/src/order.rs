@@ -73,7 +73,7 @@ impl HeldBack {
             && *held == first
             && first <= last
         {
-            first = first + 1;
+            first += 1;
             later = rest;
         }
         let last = last.min(later.first().unwrap_or(&self.from) - 1);

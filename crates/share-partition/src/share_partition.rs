@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::limits::Limits;
 use crate::order::{FormerLocks, Keys};
-use crate::storage::{WriteOut, give_back};
+use crate::storage::{PendingWrite, give_back};
 use crate::stored_bounds::StoredBounds;
 use crate::window::{State, Window};
 
@@ -26,7 +26,7 @@ pub struct SharePartition {
     pub(crate) former_locks: Option<FormerLocks>,
     pub(crate) stored: StoredBounds,
     pub(crate) next_write: u64,
-    pub(crate) out: Option<WriteOut>,
+    pub(crate) out: Option<PendingWrite>,
     /// Whether there are changes for the next write.
     pub(crate) is_due: bool,
 }

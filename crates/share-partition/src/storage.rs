@@ -83,7 +83,7 @@ pub struct Write {
 
 /// The write in progress.
 #[derive(Debug)]
-pub(crate) struct WriteOut {
+pub(crate) struct PendingWrite {
     number: u64,
     ranges: Vec<(i64, i64)>,
     /// The bounds of the stored state once this write has succeeded.
@@ -174,7 +174,7 @@ impl SharePartition {
             }
         }
         let write = Write { number, start_offset, delivered, batches };
-        self.out = Some(WriteOut { number, ranges, bounds: self.stored.send(&write) });
+        self.out = Some(PendingWrite { number, ranges, bounds: self.stored.send(&write) });
         self.advance();
         Some(write)
     }

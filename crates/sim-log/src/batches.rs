@@ -68,12 +68,12 @@ impl Batch {
     }
 
     /// Encodes the batch as a producer would send it, or with a leader's offsets and epoch if
-    /// `tells_offsets` is set.
-    pub fn encode(&self, compression: Compression, tells_offsets: bool) -> Bytes {
+    /// `with_offsets` is set.
+    pub fn encode(&self, compression: Compression, with_offsets: bool) -> Bytes {
         let no_producer = BatchOptions::default();
         let mut builder = BatchBuilder::new(BatchOptions {
-            base_offset: if tells_offsets { self.base_offset } else { 0 },
-            partition_leader_epoch: if tells_offsets { self.leader_epoch } else { -1 },
+            base_offset: if with_offsets { self.base_offset } else { 0 },
+            partition_leader_epoch: if with_offsets { self.leader_epoch } else { -1 },
             compression,
             producer_id: self.producer.map_or(no_producer.producer_id, |producer| producer.id),
             producer_epoch: self.producer.map_or(no_producer.producer_epoch, |known| known.epoch),
@@ -84,7 +84,7 @@ impl Batch {
             ..no_producer
         });
         for record in &self.records {
-            let offset = record.offset - if tells_offsets { 0 } else { self.base_offset };
+            let offset = record.offset - if with_offsets { 0 } else { self.base_offset };
             let key = record.key.as_deref();
             let value = record.value.as_deref();
             builder

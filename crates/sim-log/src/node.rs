@@ -122,7 +122,7 @@ impl Simulation {
             names_in_order: self.scenario.names_in_order,
             now_ms: self.now_ms,
         };
-        let checked = self.undisturbed(|simulation| {
+        let checked = self.without_faults(|simulation| {
             let history = &mut simulation.partitions[index].history;
             if before == Ending::PowerLost {
                 history.take_back_failed(&read_all(log, 1 << 20)?);

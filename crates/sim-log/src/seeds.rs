@@ -31,7 +31,7 @@ pub struct Tally {
 /// failure.
 pub fn run_seed(seed: u64, durability: Durability, is_told: bool) -> Result<Report, Finding> {
     let simulation = Simulation::new(seed, durability);
-    let simulation = if is_told { simulation.told() } else { simulation };
+    let simulation = if is_told { simulation.verbose() } else { simulation };
     let run = catch_unwind(AssertUnwindSafe(|| simulation.run()));
     let outcome = run.unwrap_or_else(|panic| {
         let message = panic

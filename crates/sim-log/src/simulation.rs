@@ -73,7 +73,7 @@ pub struct Simulation {
     pub(crate) report: Report,
     pub(crate) scenario: Scenario,
     /// True to print the steps to standard error.
-    is_told: bool,
+    is_verbose: bool,
     /// Whether faults have been injected, so errors are expected.
     faults: bool,
     /// Whether the injected faults can prevent a file from being created.
@@ -117,7 +117,7 @@ impl Simulation {
             cleaned: BTreeMap::new(),
             report: Report::default(),
             scenario,
-            is_told: false,
+            is_verbose: false,
             is_unchecked: false,
             faults: false,
             names_may_fail: false,
@@ -127,12 +127,12 @@ impl Simulation {
 
     /// Prints the steps to standard error.
     #[must_use]
-    pub fn told(self) -> Simulation {
-        Simulation { is_told: true, ..self }
+    pub fn verbose(self) -> Simulation {
+        Simulation { is_verbose: true, ..self }
     }
 
     pub(crate) fn tell(&self, what: impl FnOnce() -> String) {
-        if self.is_told {
+        if self.is_verbose {
             eprintln!("{:>5} {}", self.disk.operations(), what());
         }
     }
@@ -242,7 +242,7 @@ impl Simulation {
     }
 
     /// Runs `look` with faults disabled.
-    pub(crate) fn undisturbed<T>(&mut self, look: impl FnOnce(&mut Simulation) -> T) -> T {
+    pub(crate) fn without_faults<T>(&mut self, look: impl FnOnce(&mut Simulation) -> T) -> T {
         self.disk.set_faults(Faults::default());
         let seen = look(self);
         self.disk.set_faults(self.disk_faults);

@@ -70,7 +70,7 @@ pub struct Trial<S: Subject> {
     answers: BTreeMap<Token, ResponseOf<S>>,
     /// A machine with the committed records up to this offset applied. Loading resumes from there.
     base: (S::Machine, usize),
-    /// The machine for [`Trial::beside_loaded`], and the number of records it has applied.
+    /// The machine for [`Trial::running_and_replayed`], and the number of records it has applied.
     standby: Option<(Runner<S::Machine>, usize)>,
 }
 
@@ -229,7 +229,7 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
 
     /// Returns the running machine and a standby that only replays the log. The standby catches up
     /// incrementally on each call.
-    pub fn beside_loaded(&mut self) -> (&S::Machine, &S::Machine) {
+    pub fn running_and_replayed(&mut self) -> (&S::Machine, &S::Machine) {
         let (mut standby, read) =
             self.standby.take().unwrap_or_else(|| (self.loaded(), self.log.len()));
         for (offset, record) in self.log.iter().enumerate().skip(read) {

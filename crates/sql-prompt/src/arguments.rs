@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn options_stand_anywhere() {
+    fn options_may_appear_anywhere() {
         let parsed = parse(&["-o", "csv", "http://a:1/", "--execute=SHOW TABLES;", "-d", "x=a=b"])
             .unwrap_or_else(|_| panic!("valid"));
         assert_eq!((&parsed.url[..], parsed.format), ("http://a:1", Format::Csv));

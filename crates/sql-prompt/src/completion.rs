@@ -138,7 +138,7 @@ mod tests {
     use super::candidates;
 
     #[test]
-    fn words_keep_the_case_of_their_beginning() {
+    fn completions_match_the_case_of_the_prefix() {
         let names = ["CLICKS".to_owned(), "CLICK_COUNT".to_owned()];
         let (start, found) = candidates(&names, "select * from cli", 17);
         let found: Vec<_> = found.into_iter().map(|pair| pair.replacement).collect();

@@ -84,8 +84,8 @@ impl Session {
         ask(&self.server, Method::POST, "/ksql", Some(&self.body(statements))).await
     }
 
-    /// Runs statements in order. Ctrl-C interrupts them, which is an error unless `goes_on` is set.
-    pub async fn run(&mut self, text: &str, goes_on: bool) -> Result<(), Failure> {
+    /// Runs statements in order. Ctrl-C interrupts them, which is an error unless `is_interactive` is set.
+    pub async fn run(&mut self, text: &str, is_interactive: bool) -> Result<(), Failure> {
         // Scripts interrupted by Ctrl-C did not decrement the depth.
         self.scripts = 0;
         for (start, end) in statements(text) {
@@ -95,10 +95,10 @@ impl Session {
                 _ = tokio::signal::ctrl_c() => {
                     print("\n");
                     self.print_warning();
-                    return match goes_on {
-                        true => Ok(()),
-                        false => Err(Failure("interrupted".to_owned())),
-                    };
+                    if is_interactive {
+                        return Ok(());
+                    }
+                    return Err(Failure("interrupted".to_owned()));
                 }
             }
         }
@@ -287,8 +287,8 @@ fn script_file(statement: &str) -> Option<&str> {
         rest = comment.split_once('\n')?.1.trim_start();
     }
     for word in ["run", "script"] {
-        let (first, behind) = rest.split_once(char::is_whitespace)?;
-        rest = Some(behind.trim_start()).filter(|_| first.eq_ignore_ascii_case(word))?;
+        let (first, remainder) = rest.split_once(char::is_whitespace)?;
+        rest = Some(remainder.trim_start()).filter(|_| first.eq_ignore_ascii_case(word))?;
     }
     Some(rest.trim_end_matches(';').trim_end().trim_matches('\''))
 }

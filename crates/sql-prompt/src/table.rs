@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_are_still_to_come_share_the_line() {
+    fn columns_have_equal_widths_before_the_first_row() {
         assert_eq!(shares(3, 30), [8, 8, 8]);
         assert_eq!(shares(4, UNLIMITED).iter().sum::<usize>() + 9, 117);
         assert_eq!(shares(9, 30), [WIDTH_MIN; 9]);

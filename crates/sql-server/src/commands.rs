@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_survive_their_records() {
+    fn commands_round_trip() {
         let plan = StatementPlan::default();
         for planned in [
             None,
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_of_later_releases_have_a_place() {
+    fn commands_from_later_releases_keep_their_position() {
         for value in [r#"{"statement":"A;","after":1,"plan":{"version":99}}"#, r#"{"after":1}"#] {
             let command = Command::decode(&record("\"a\"", value)).expect("a command");
             let planned = command.planned.expect("a place");

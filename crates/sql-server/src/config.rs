@@ -15,7 +15,7 @@ use ottla_tls::ClientTls;
 
 use crate::error::StartError;
 use crate::keys;
-use crate::limits::Sent;
+use crate::limits::ProducerLimits;
 use crate::overrides::Overrides;
 
 /// Settings of one server.
@@ -66,11 +66,11 @@ const DEFAULTS: [(&str, &str); 5] = [
 ];
 
 /// Prefixes of function and client settings, which are not in the server's setting tables.
-const OF_OTHERS: [&str; 4] =
+const EXTERNAL_PREFIXES: [&str; 4] =
     ["ksql.connect.ssl.", "ksql.functions.", "ksql.schema.registry.", "ksql.server.command."];
 
 /// TLS settings that apply only to listeners.
-const OF_LISTENERS: [&str; 4] = [
+const LISTENER_SETTINGS: [&str; 4] = [
     "ssl.client.auth",
     "ssl.client.authentication",
     "ssl.keystore.reload",
@@ -90,16 +90,16 @@ const RECORD_OVERHEAD_MAX: i64 = 21;
 const OPEN_PATHS: &str = "/v1/metadata,/v1/metadata/id,/healthcheck";
 
 /// Prefix of settings that are passed to Kafka Streams.
-pub(crate) const OF_STREAMS: &str = "ksql.streams.";
+pub(crate) const STREAMS_PREFIX: &str = "ksql.streams.";
 
 /// Removes the `ksql.streams.` prefix from a setting name.
 pub(crate) fn plain_key(key: &str) -> &str {
-    key.strip_prefix(OF_STREAMS).unwrap_or(key)
+    key.strip_prefix(STREAMS_PREFIX).unwrap_or(key)
 }
 
 /// Returns true if the setting belongs to ksqlDB, Kafka Streams or a Kafka client. A misspelled
 /// setting would have no effect.
-pub(crate) fn is_recognised(key: &str) -> bool {
+pub(crate) fn is_recognized(key: &str) -> bool {
     let key = plain_key(key);
     let of_client = KEY_PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix)).unwrap_or(key);
     key.starts_with("ksql.")
@@ -108,9 +108,9 @@ pub(crate) fn is_recognised(key: &str) -> bool {
 }
 
 /// Returns true if the setting is defined by a component other than the server.
-fn is_of_others(key: &str) -> bool {
-    OF_OTHERS.iter().any(|start| key.starts_with(start))
-        || !plain_key(key).starts_with("ksql.") && is_recognised(key)
+fn is_external_setting(key: &str) -> bool {
+    EXTERNAL_PREFIXES.iter().any(|start| key.starts_with(start))
+        || !plain_key(key).starts_with("ksql.") && is_recognized(key)
 }
 
 impl SqlConfig {
@@ -148,7 +148,7 @@ impl SqlConfig {
         let is_of_client = |key: &str| {
             ["bootstrap.servers", "client.id"].contains(&key)
                 || ["security.", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix))
-                    && !OF_LISTENERS.contains(&key)
+                    && !LISTENER_SETTINGS.contains(&key)
         };
         let mut client: BTreeMap<String, String> = values
             .iter()
@@ -207,7 +207,7 @@ impl SqlConfig {
         let (http, mut notices) =
             confluent::read(&values, keys::all(), is_secure).map_err(|error| refused(&error))?;
         notices.retain(|notice| match notice {
-            Notice::Unknown { key, .. } => !is_of_others(key),
+            Notice::Unknown { key, .. } => !is_external_setting(key),
             Notice::NoEffect { .. } => true,
         });
         // With a TLS-terminating proxy, requests to other servers use TLS even though this server's
@@ -252,14 +252,14 @@ impl SqlConfig {
     }
 
     /// Returns the size limit and compression of the queries' producers.
-    pub(crate) fn sent(&self) -> Sent {
+    pub(crate) fn sent(&self) -> ProducerLimits {
         let given = |key: &str| match self.setting(&format!("producer.{key}")) {
             "" => self.setting(key).to_owned(),
             own => own.to_owned(),
         };
         let bytes = given("max.request.size").parse::<i64>().unwrap_or(1_048_576);
         let is_compressed = !["", "none"].contains(&given("compression.type").as_str());
-        Sent { bytes_max: bytes - RECORD_OVERHEAD_MAX, is_compressed }
+        ProducerLimits { bytes_max: bytes - RECORD_OVERHEAD_MAX, is_compressed }
     }
 
     /// Returns the name of the command topic.
@@ -283,7 +283,7 @@ fn with_ssl(
     let named = |prefix: &'static str| {
         let named =
             values.iter().filter_map(move |(key, value)| Some((key.strip_prefix(prefix)?, value)));
-        named.filter(|(key, _)| key.starts_with("ssl.") && !OF_LISTENERS.contains(key))
+        named.filter(|(key, _)| key.starts_with("ssl.") && !LISTENER_SETTINGS.contains(key))
     };
     let all = named("").chain(named(prefix));
     all.map(|(key, value)| (format!("{start}{key}"), value.clone())).collect()
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_known_by_their_tables() {
+    fn settings_are_checked_against_their_tables() {
         let (_, warnings) = read(
             "ksql.hidden.topics=secret.* ksql.query.pull.max.qps=-1 ksql.streams.producer.acks=all compression.type=snappy \
              ksql.resource.extension.class=io.confluent.ksql.security.license.KsqlLicenseValidatorExtension \

@@ -89,7 +89,7 @@ impl Traces {
 
 /// Offsets of the commands whose outcome can be inferred from later commands.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Told {
+struct InferredOutcomes {
     refused: BTreeSet<i64>,
     /// Statements whose stream or table was later dropped, which also deleted the query's traces.
     dropped: BTreeSet<i64>,
@@ -98,7 +98,7 @@ struct Told {
 /// Evidence of the outcome of statements from earlier releases.
 #[derive(Default)]
 pub(crate) struct Evidence {
-    told: Told,
+    told: InferredOutcomes,
     traces: Traces,
     /// The schema registry's error, if it was unavailable.
     outage: Arc<OnceLock<String>>,
@@ -115,7 +115,7 @@ impl Evidence {
 
     /// Assigns the next query the number that it previously ran with.
     fn number(&self, engine: &mut Engine, parsed: &ParsedStatement) {
-        let Some(query) = engine.foresee(parsed).query else { return };
+        let Some(query) = engine.provisional_plan(parsed).query else { return };
         let application = engine.application_id(&query.id);
         let start = application.trim_end_matches(|digit: char| digit.is_ascii_digit());
         let mut numbers = self.traces.numbers(start).into_iter();
@@ -143,7 +143,7 @@ impl Evidence {
 ///
 /// A `CREATE` was written only if its name was unused. It was therefore rejected if another
 /// `CREATE` with the same name follows, unless a command in between used the stream or table.
-fn told(entries: &[Entry]) -> Told {
+fn told(entries: &[Entry]) -> InferredOutcomes {
     let mut types = Default::default();
     let parsed: Vec<_> = entries
         .iter()
@@ -155,7 +155,7 @@ fn told(entries: &[Entry]) -> Told {
         .collect();
     let mut free = BTreeSet::new();
     let mut gone = BTreeSet::new();
-    let mut told = Told::default();
+    let mut told = InferredOutcomes::default();
     for (offset, parsed) in parsed.iter().rev() {
         let Parsed::Statement(parsed) = parsed else { continue };
         let (name, needs_free_name) = match &parsed.statement {
@@ -202,12 +202,12 @@ fn named(statement: &Statement) -> Vec<&str> {
 
 /// A registry wrapper that fails fast after the first outage, because every further request could
 /// take as long to time out.
-struct Impatient {
+struct FailFastRegistry {
     real: Arc<dyn Schemas>,
     outage: Arc<OnceLock<String>>,
 }
 
-impl Impatient {
+impl FailFastRegistry {
     fn ask<T>(
         &self,
         question: impl FnOnce(&dyn Schemas) -> Result<T, String>,
@@ -225,7 +225,7 @@ impl Impatient {
     }
 }
 
-impl Schemas for Impatient {
+impl Schemas for FailFastRegistry {
     fn latest(&self, subject: &str) -> Option<RegisteredSchema> {
         self.ask_latest(subject).ok().flatten()
     }
@@ -260,7 +260,7 @@ pub(crate) fn decide(known: &Known, entry: &Entry, evidence: &Evidence) -> Decis
     let mut engine = known.engine.clone();
     let real = engine.schemas.clone();
     let outage = evidence.outage.clone();
-    engine.schemas = Arc::new(Impatient { real, outage });
+    engine.schemas = Arc::new(FailFastRegistry { real, outage });
     prepare(&mut engine, &entry.command);
     let types = &mut engine.catalog.types.clone();
     let parsed = ottla_sql::parser::script_as_written(&entry.command.statement, types);
@@ -289,7 +289,7 @@ pub(crate) fn decide(known: &Known, entry: &Entry, evidence: &Evidence) -> Decis
         Some(Wait { cause: format!("{name} is not known yet: {cause}"), outage })
     });
     if let Some(wait) = waiting {
-        return Decision::Waits(engine.foresee(parsed), wait);
+        return Decision::Waits(engine.provisional_plan(parsed), wait);
     }
     let error = match engine.clone().plan_again(parsed) {
         Ok(plan) => {
@@ -298,7 +298,7 @@ pub(crate) fn decide(known: &Known, entry: &Entry, evidence: &Evidence) -> Decis
         }
         Err(error) => error,
     };
-    let plan = engine.foresee(parsed);
+    let plan = engine.provisional_plan(parsed);
     if let Some(reason) = error.outage {
         let cause = format!("the schema registry does not answer: {reason}");
         return Decision::Waits(plan, Wait { cause, outage: Some(reason) });
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn inserts_keep_their_numbers_behind_a_query_that_counts_anew() {
+    fn inserts_keep_their_numbers_after_a_newly_accepted_query() {
         let mut known = with_stream();
         let traces =
             [0, 1].map(|number| format!("_confluent-ksql-default_query_INSERTQUERY_{number}"));
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_queries_that_have_run_keep_their_number() {
+    fn rejected_queries_that_have_run_keep_their_number() {
         let known = with_stream();
         let nothing = Evidence::default();
         let query = entry(1, "CREATE STREAM b WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM a;");
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn traces_are_those_of_one_query() {
+    fn traces_match_only_their_own_query() {
         let names = ["query_CSAS_B_0", "query_CSAS_C_10-x", "query_CSAS_C_9", "query_CSAS_C_1_77"];
         let traces = Traces(names.map(str::to_owned).into());
         assert!(traces.has("query_CSAS_B_0") && traces.has("query_CSAS_C_10"));
@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn a_free_name_tells_that_a_statement_before_was_refused() {
+    fn unused_name_shows_that_an_earlier_create_was_rejected() {
         let create = "CREATE STREAM a (x INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');";
         let replace = create.replace("STREAM", "OR REPLACE STREAM");
         let query = "CREATE STREAM b AS SELECT * FROM a;";

@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn modules_without_declarations_or_with_imports_are_refused() {
+    fn modules_without_declarations_or_with_imports_are_rejected() {
         let mut functions = functions();
         for module in [
             "(module)",

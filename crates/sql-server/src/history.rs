@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_that_did_not_know_the_last_one_are_void() {
+    fn commands_with_stale_plans_are_void() {
         let mut history = History::kept();
         assert_eq!(history.add(0, command(Some((0, None)))), Meaning::Command);
         // Two servers have read up to offset 1. The first writer wins.
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_decision_about_an_earlier_command_counts() {
+    fn first_plan_for_an_earlier_command_wins() {
         let mut history = History::kept();
         assert_eq!(history.add(0, command(None)), Meaning::Command);
         assert_eq!(history.add(1, command(None)), Meaning::Command);

@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(30);
 #[derive(Default)]
 struct Known {
     by_topic: Mutex<BTreeMap<String, KnownTopic>>,
-    is_asked: Notify,
+    refresh_requested: Notify,
 }
 
 #[derive(Default)]
@@ -35,7 +35,7 @@ struct KnownTopic {
 
 /// Producer settings that affect the size limit.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sent {
+pub(crate) struct ProducerLimits {
     /// Maximum size of a record batch.
     pub bytes_max: i64,
     /// Whether batches are compressed, so that their size on the wire differs from the record size.
@@ -43,7 +43,7 @@ pub(crate) struct Sent {
 }
 
 /// Starts the task that tracks the limits.
-pub(crate) fn start(admin: Admin, sent: Sent) -> LimitsOf {
+pub(crate) fn start(admin: Admin, sent: ProducerLimits) -> LimitsOf {
     let known = Arc::new(Known::default());
     tokio::spawn(follow(admin, Arc::downgrade(&known), sent));
     Arc::new(move |topic| {
@@ -51,16 +51,16 @@ pub(crate) fn start(admin: Admin, sent: Sent) -> LimitsOf {
         let topic = by_topic.entry(topic.to_owned()).or_default();
         if !topic.are_own {
             // A query's internal topics are created only when the query starts.
-            known.is_asked.notify_one();
+            known.refresh_requested.notify_one();
         }
         Arc::clone(&topic.limits)
     })
 }
 
-async fn follow(admin: Admin, known: Weak<Known>, sent: Sent) {
+async fn follow(admin: Admin, known: Weak<Known>, sent: ProducerLimits) {
     while let Some(known) = known.upgrade() {
         // This task exits once the server's engine has been dropped.
-        let _ = tokio::time::timeout(INTERVAL, known.is_asked.notified()).await;
+        let _ = tokio::time::timeout(INTERVAL, known.refresh_requested.notified()).await;
         let topics: Vec<String> = {
             let mut by_topic = known.by_topic.lock();
             by_topic.retain(|_, topic| Arc::strong_count(&topic.limits) > 1);

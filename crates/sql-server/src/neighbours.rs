@@ -126,13 +126,13 @@ async fn send(server: Weak<Server>, path: &'static str, pause: Duration) {
         let body = Bytes::from(message.to_string());
         // Send concurrently. Otherwise one hung server would delay the rest, which would then
         // consider this server down.
-        join_all(others.iter().map(|host| tell(&server, host, path, body.clone()))).await;
+        join_all(others.iter().map(|host| send_report(&server, host, path, body.clone()))).await;
     }
 }
 
 /// Sends a message to another server. A failure is only logged, because missing heartbeats reveal a
 /// server that is down.
-async fn tell(server: &Server, host: &str, path: &str, body: Bytes) {
+async fn send_report(server: &Server, host: &str, path: &str, body: Bytes) {
     let request = Request::builder()
         .method(Method::POST)
         .uri(format!("{}/{path}", server.url_of(host)))
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_of_others_are_kept() {
+    fn reports_from_other_servers_are_stored() {
         let neighbours = Neighbours::default();
         let note = |path, text| neighbours.note(path, &Json::parse_exact(text).expect("JSON"), 7);
         assert!(note("heartbeat", r#"{"hostInfo":"a:1","timestamp":3}"#));

@@ -11,7 +11,7 @@ use ottla_sql::engine::NamedTopics;
 use ottla_sql::expression::Settings;
 use ottla_streams::KEY_PREFIXES;
 
-use crate::config::{OF_STREAMS, is_recognised, plain_key};
+use crate::config::{STREAMS_PREFIX, is_recognized, plain_key};
 use crate::keys::SERVER_KEYS;
 
 const MODE: &str = "ksql.properties.overrides.validation.mode";
@@ -19,7 +19,7 @@ const DENIED: &str = "ksql.properties.overrides.denylist";
 const ALLOWED: &str = "ksql.properties.overrides.allowlist";
 
 /// Settings that requests cannot override, in addition to `SERVER_KEYS`.
-const OF_THE_SERVER: [&str; 5] = [
+const SERVER_ONLY_SETTINGS: [&str; 5] = [
     "application.id",
     "application.server",
     "bootstrap.controllers",
@@ -28,7 +28,7 @@ const OF_THE_SERVER: [&str; 5] = [
 ];
 
 /// Prefixes of settings that requests cannot override.
-const OF_THE_SERVER_FROM: [&str; 15] = [
+const SERVER_ONLY_PREFIXES: [&str; 15] = [
     "access.control.",
     "authentication.",
     "config.providers",
@@ -46,11 +46,11 @@ const OF_THE_SERVER_FROM: [&str; 15] = [
     // With `ssl.` and `sasl.` these decide how the server connects to Kafka.
     "security.",
 ];
-const OF_CLIENTS_FROM: [&str; 2] = ["sasl.", "ssl."];
+const CLIENT_SECURITY_PREFIXES: [&str; 2] = ["sasl.", "ssl."];
 
 /// Returns the prefixes that pass a setting to Kafka Streams, its clients or its topics.
 fn prefixes() -> impl Iterator<Item = &'static str> + Clone {
-    [OF_STREAMS].into_iter().chain(KEY_PREFIXES)
+    [STREAMS_PREFIX].into_iter().chain(KEY_PREFIXES)
 }
 
 /// The setting for the dead-letter topic.
@@ -67,10 +67,10 @@ fn bare(key: &str) -> String {
 }
 
 /// Returns true for settings that only the server's configuration file can set.
-pub(crate) fn is_of_the_server(key: &str) -> bool {
+pub(crate) fn is_server_only(key: &str) -> bool {
     let key = bare(key);
-    let mut beginnings = OF_THE_SERVER_FROM.iter().chain(&OF_CLIENTS_FROM);
-    OF_THE_SERVER.contains(&key.as_str())
+    let mut beginnings = SERVER_ONLY_PREFIXES.iter().chain(&CLIENT_SECURITY_PREFIXES);
+    SERVER_ONLY_SETTINGS.contains(&key.as_str())
         || SERVER_KEYS.iter().any(|own| own.name == key)
         || beginnings.any(|start| key.starts_with(start))
 }
@@ -78,7 +78,7 @@ pub(crate) fn is_of_the_server(key: &str) -> bool {
 /// Returns a stored statement's settings, except those that requests can no longer override.
 pub(crate) fn of_stored(properties: &Settings) -> impl Iterator<Item = (String, String)> {
     let pairs = properties.iter().filter(|(key, _)| {
-        let is_skipped = is_of_the_server(key);
+        let is_skipped = is_server_only(key);
         if is_skipped {
             tracing::warn!(
                 key,
@@ -134,7 +134,7 @@ impl Overrides {
             Self::AllBut(denied) => !denied.contains(&bare(key)),
             Self::Only(allowed) => allowed.contains(plain_key(key)),
         };
-        is_left && !is_of_the_server(key)
+        is_left && !is_server_only(key)
     }
 }
 
@@ -144,7 +144,7 @@ fn refusal(key: &str) -> String {
 
 /// Rejects a setting that a request may not override.
 pub(crate) fn check(settings: &Settings, key: &str, value: &str) -> Result<(), String> {
-    if !is_recognised(key) {
+    if !is_recognized(key) {
         let problem = "Not recognizable as ksql, streams, consumer, or producer property";
         return Err(format!("{problem}: '{key}'"));
     }
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_of_the_server_count_behind_prefixes_too() {
+    fn override_lists_apply_to_prefixed_settings() {
         let denies = settings(&[(DENIED, "ksql.streams.num.stream.threads, linger.ms")]);
         for (key, is_allowed) in [
             ("num.stream.threads", false),

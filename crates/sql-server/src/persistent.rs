@@ -32,7 +32,7 @@ const CLEANUP_ATTEMPTS: u32 = 20;
 
 /// The desired state of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Order {
+enum DesiredState {
     Run,
     Pause,
     /// Stop the query, but keep its group and topics for the next start.
@@ -56,7 +56,7 @@ pub(crate) struct Running {
     pub statement: String,
     /// A query whose join misses matches continues to run, and its state is `ERROR`.
     pub partitioning: PartitioningCheck,
-    order: watch::Sender<Order>,
+    order: watch::Sender<DesiredState>,
     has_ended: watch::Sender<bool>,
     streams: Mutex<Option<Arc<KafkaStreams>>>,
     errors: Mutex<VecDeque<QueryError>>,
@@ -77,7 +77,7 @@ impl Running {
             query,
             statement,
             partitioning,
-            order: watch::Sender::new(Order::Run),
+            order: watch::Sender::new(DesiredState::Run),
             has_ended: watch::Sender::new(false),
             streams: Mutex::default(),
             errors: Mutex::default(),
@@ -94,7 +94,7 @@ impl Running {
             query,
             statement,
             partitioning: PartitioningCheck::default(),
-            order: watch::Sender::new(Order::Run),
+            order: watch::Sender::new(DesiredState::Run),
             has_ended: watch::Sender::new(false),
             streams: Mutex::default(),
             errors: Mutex::default(),
@@ -116,7 +116,7 @@ impl Running {
                 () = running.supervise() => {}
                 never = running.partitioning.watch(&admin, &running.query.id) => match never {},
             }
-            if *running.order.borrow() == Order::Terminate {
+            if *running.order.borrow() == DesiredState::Terminate {
                 running.remove_stores();
                 running.clean(&admin).await;
             }
@@ -125,24 +125,24 @@ impl Running {
     }
 
     pub fn pause(&self) {
-        self.turn(Order::Pause);
+        self.turn(DesiredState::Pause);
     }
 
     pub fn resume(&self) {
-        self.turn(Order::Run);
+        self.turn(DesiredState::Run);
     }
 
     pub fn stop(&self) {
-        self.turn(Order::Stop);
+        self.turn(DesiredState::Stop);
     }
 
     pub fn terminate(&self) {
-        self.turn(Order::Terminate);
+        self.turn(DesiredState::Terminate);
     }
 
-    fn turn(&self, next: Order) {
+    fn turn(&self, next: DesiredState) {
         self.order.send_if_modified(|order| {
-            let is_over = matches!(order, Order::Stop | Order::Terminate);
+            let is_over = matches!(order, DesiredState::Stop | DesiredState::Terminate);
             !is_over && std::mem::replace(order, next) != next
         });
     }
@@ -164,7 +164,7 @@ impl Running {
 
     /// Returns why the query is blocked or has failed, or `None` if it is running normally.
     pub fn cause(&self) -> Option<String> {
-        if *self.order.borrow() != Order::Pause && self.has_failed() {
+        if *self.order.borrow() != DesiredState::Pause && self.has_failed() {
             return self.errors.lock().front().map(|error| error.message.clone());
         }
         let hindrance = self.streams()?.hindrance()?;
@@ -184,7 +184,7 @@ impl Running {
 
     /// Returns the state's name for API responses.
     pub fn state(&self) -> &'static str {
-        if *self.order.borrow() == Order::Pause {
+        if *self.order.borrow() == DesiredState::Pause {
             return "PAUSED";
         }
         if self.has_failed() || self.partitioning.failed_topic().is_some() {
@@ -206,7 +206,7 @@ impl Running {
         let mut backoff = self.backoff.0;
         let mut last = None;
         loop {
-            if matches!(*orders.borrow_and_update(), Order::Stop | Order::Terminate) {
+            if matches!(*orders.borrow_and_update(), DesiredState::Stop | DesiredState::Terminate) {
                 return;
             }
             if self.is_unbuilt {
@@ -247,14 +247,14 @@ impl Running {
     /// instance.
     async fn run(
         &self,
-        orders: &mut watch::Receiver<Order>,
+        orders: &mut watch::Receiver<DesiredState>,
         last: &mut Option<Arc<KafkaStreams>>,
     ) -> ottla_streams::Result<()> {
         let streams = KafkaStreams::new(&self.query.topology, self.query.config.clone())?;
         if let Some(last) = last.take() {
             streams.go_on_after(&last);
         }
-        if *orders.borrow() == Order::Pause {
+        if *orders.borrow() == DesiredState::Pause {
             streams.pause();
         }
         streams.start()?;
@@ -268,9 +268,9 @@ impl Running {
             }
             let order = *orders.borrow_and_update();
             match order {
-                Order::Run => streams.resume(),
-                Order::Pause => streams.pause(),
-                Order::Stop | Order::Terminate => break,
+                DesiredState::Run => streams.resume(),
+                DesiredState::Pause => streams.pause(),
+                DesiredState::Stop | DesiredState::Terminate => break,
             }
         }
         if !streams.close(CLOSE_TIMEOUT).await {

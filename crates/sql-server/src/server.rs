@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_client::{Admin, Cluster, Error, Producer, ProducerConfig};
 use ottla_http_client::HttpClient;
-use ottla_sql::engine::{CarriedOut, PersistentQuery, StatementPlan, TopicSize};
+use ottla_sql::engine::{ExecutedPlan, PersistentQuery, StatementPlan, TopicSize};
 use ottla_sql::functions::Surroundings;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
@@ -365,7 +365,7 @@ impl Server {
                 if let Some(name) = made {
                     known.statements.entry(name).or_insert_with(|| command.statement.clone());
                 }
-                if let Some(query) = known.engine.carry_out_unread(plan, &error) {
+                if let Some(query) = known.engine.execute_unparsed(plan, &error) {
                     last.query = Some(query.id.clone());
                     let query = (query, Some(error.message));
                     let partitioning = PartitioningCheck::default();
@@ -419,7 +419,7 @@ impl Server {
         };
         let named = parsed.statement.source();
         let existed = named.and_then(|name| known.engine.catalog.sources.get(name).cloned());
-        let CarriedOut { outcome, problem, .. } =
+        let ExecutedPlan { outcome, problem, .. } =
             known.engine.carry_out(parsed, plan).map_err(|error| error.message)?;
         if let Some(name) = named {
             known.waiting.remove(name);

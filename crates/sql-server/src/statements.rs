@@ -31,7 +31,7 @@ use ottla_sql::engine::TopicSize;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
-use ottla_sql::schemas::Rehearsal;
+use ottla_sql::schemas::DryRunSchemas;
 use ottla_sql::{Engine, Outcome};
 
 use crate::error::{
@@ -132,7 +132,7 @@ async fn rehearse(
     session: &Session,
 ) -> Result<(Engine, Vec<Parsed>), Refusal> {
     let mut trial = server.known().engine.clone();
-    trial.schemas = Arc::new(Rehearsal::over(trial.schemas.clone()));
+    trial.schemas = Arc::new(DryRunSchemas::over(trial.schemas.clone()));
     trial.topics = topics;
     let mut session = session.clone();
     let limit =

@@ -50,7 +50,7 @@ use crate::schemas::Schemas;
 use crate::time::{UTC, server_zone, zone_of_server};
 pub use crate::topology::{Materialization, ResultRow, RowReceiver};
 pub use named_topics::{NamedTopics, processing_log_topic};
-pub use planning::{CarriedOut, PlanError};
+pub use planning::{ExecutedPlan, PlanError};
 pub use properties::property_names;
 pub use pull::PullQuery;
 pub use select::{ClientQuery, ReadTopic};

@@ -40,7 +40,7 @@ use crate::datum::Datum;
 use crate::error::{Error, Result};
 use crate::types::SqlType;
 use aggregate::AggregateFunction;
-pub(crate) use arguments::{double_of, elements_of, text_of, whole_of};
+pub(crate) use arguments::{double_of, elements_of, integer_of, text_of};
 pub(crate) use choice::choose;
 use choice::resolve;
 pub use descriptions::description;

@@ -104,14 +104,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_limits_refuse_nothing() {
+    fn unknown_limits_reject_nothing() {
         let limits = TopicLimits::default();
         assert_eq!(limits.refusal_of_time(i64::MAX, 0), None);
         assert_eq!(limits.refusal_of_size(None, Some(usize::MAX / 4)), None);
     }
 
     #[test]
-    fn records_beyond_the_limits_are_refused() {
+    fn records_beyond_the_limits_are_rejected() {
         let limits = TopicLimits::default();
         limits.set(100, 10);
         assert_eq!(limits.refusal_of_time(15, 5), None);

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_point_at_the_word_and_name_what_is_expected() {
+    fn syntax_errors_report_the_location_and_expected_tokens() {
         let message = refusal("CREATE STREAM A (K STRING (KEY)) WITH (x=1);");
         assert!(
             message.starts_with("line 1:28: Syntax Error\nExpecting {'STRING', INTEGER_VALUE}"),
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn deep_statements_are_refused_on_a_small_stack() {
+    fn deep_statements_are_rejected_on_a_small_stack() {
         for statement in [
             format!("SELECT {} FROM a;", "(".repeat(100_000)),
             format!("CREATE TYPE a AS INT{};", " ARRAY".repeat(100_000)),

@@ -88,9 +88,9 @@ impl ErrorHandler for ReportUnreadable {
 
 /// Indexes of the `ROWPARTITION` and `ROWOFFSET` columns, if the rows still have them.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct PlaceColumns(Option<(usize, usize)>);
+pub(crate) struct LocationColumns(Option<(usize, usize)>);
 
-impl PlaceColumns {
+impl LocationColumns {
     pub fn of(columns: &Columns) -> Self {
         let place_of = |name: &str| columns.iter().position(|(column, _)| column == name);
         Self(place_of(ROW_COLUMNS[1].0).zip(place_of(ROW_COLUMNS[2].0)))
@@ -124,7 +124,7 @@ pub(crate) fn reported(
     let eval = typed.eval.clone();
     let query = query.to_owned();
     let reporter = reporter.clone();
-    let places = PlaceColumns::of(columns);
+    let places = LocationColumns::of(columns);
     typed.with_eval(move |scope: Scope<'_>| {
         let report = |message: &str| {
             let place = scope.place.map_or_else(|| places.read(scope.row), |place| place());

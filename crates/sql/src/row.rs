@@ -99,10 +99,10 @@ impl<'a> RowRef<'a> {
     }
 
     /// Returns the column at an index, or `None` if the index is out of range.
-    pub fn get(self, place: usize) -> Option<&'a Datum> {
-        match place.checked_sub(self.width) {
-            None => self.left.get(place),
-            Some(place) => self.right.get(place),
+    pub fn get(self, index: usize) -> Option<&'a Datum> {
+        match index.checked_sub(self.width) {
+            None => self.left.get(index),
+            Some(index) => self.right.get(index),
         }
     }
 }
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn places_go_on_behind_a_short_left_side() {
+    fn right_indexes_are_unaffected_by_a_short_left_side() {
         let [one, two] = [1, 2].map(Datum::Bigint);
         let left = [one.clone()];
         let right = [two.clone()];

@@ -173,19 +173,19 @@ impl Schemas for MemorySchemas {
 }
 
 /// A dry-run registry. New schemas are kept in memory, with IDs that count down from the maximum.
-pub struct Rehearsal {
+pub struct DryRunSchemas {
     real: Arc<dyn Schemas>,
     added: MemorySchemas,
 }
 
-impl Rehearsal {
+impl DryRunSchemas {
     /// Wraps a real registry, forwarding lookups but not registrations.
     pub fn over(real: Arc<dyn Schemas>) -> Self {
         Self { real, added: MemorySchemas::default() }
     }
 }
 
-impl Schemas for Rehearsal {
+impl Schemas for DryRunSchemas {
     fn latest(&self, subject: &str) -> Option<RegisteredSchema> {
         self.added.latest(subject).or_else(|| self.real.latest(subject))
     }

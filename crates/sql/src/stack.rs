@@ -3,11 +3,11 @@
 
 /// Stack that must remain before a function recurses. It covers the functions that walk a nested type or value without a
 /// check of their own, at the parser's maximum depth and in an unoptimized build.
-const REST_BYTES: usize = 1024 * 1024;
+const RED_ZONE_BYTES: usize = 1024 * 1024;
 /// Size of each additional stack segment.
-const MORE_BYTES: usize = 4 * 1024 * 1024;
+const STACK_SEGMENT_BYTES: usize = 4 * 1024 * 1024;
 
 /// Runs recursive work, on a new stack segment if the current one is nearly full.
 pub fn with_room<T>(work: impl FnOnce() -> T) -> T {
-    stacker::maybe_grow(REST_BYTES, MORE_BYTES, work)
+    stacker::maybe_grow(RED_ZONE_BYTES, STACK_SEGMENT_BYTES, work)
 }

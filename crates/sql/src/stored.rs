@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn single_texts_have_the_bytes_of_rows() {
+    fn single_string_fast_path_matches_the_row_encoding() {
         let key = Value::new(RowValue::one(Datum::text("key")));
         let mut bytes = BytesMut::new();
         assert!(RowSerde.serialize_into("", &key, &mut bytes).expect("bytes"));
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_survive_their_bytes() {
+    fn rows_round_trip() {
         let nested =
             Datum::Struct([("A".into(), Datum::array([Datum::Null, Datum::Bigint(-1)]))].into());
         let row: Row = vec![

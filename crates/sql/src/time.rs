@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_that_change_have_one_answer() {
+    fn daylight_saving_transitions_resolve_to_one_instant() {
         let berlin = zone("Europe/Berlin").expect("a zone");
         let at = |text| to_instant(parse_timestamp(text).expect("a time"), &berlin);
         assert_eq!(timestamp_text(at("2021-03-28T02:30")), "2021-03-28T01:30:00.000");

@@ -35,7 +35,7 @@ use crate::expression::{Settings, Typed};
 use crate::limits::QueryLimits;
 use crate::parser::syntax::SourceKind;
 use crate::plan::{Columns, Relation, RowsCall, Step, value_or_null};
-use crate::problems::{PlaceColumns, Reporter, reported};
+use crate::problems::{LocationColumns, Reporter, reported};
 use crate::row::RowValue;
 use crate::schemas::Schemas;
 use crate::stored::RowSerde;
@@ -203,7 +203,7 @@ impl Builder<'_> {
         let used = Used::by(expressions.clone());
         let can_fail = expressions.into_iter().any(|expression| expression.as_column().is_none());
         if can_fail && self.reports.is_some() && !is_of_records(input) {
-            used.and(PlaceColumns::of(&input.columns).places())
+            used.and(LocationColumns::of(&input.columns).places())
         } else {
             used
         }
@@ -236,14 +236,14 @@ impl Builder<'_> {
                 let keys = self.all_reported(keys, &input.columns);
                 Ok(Rows::Stream(Flow::of(rekeyed(&stream, keys)?)))
             }
-            Step::Reshuffle { input, name, has_priority }
+            Step::Repartition { input, name, has_priority }
                 if relation.kind == SourceKind::Stream =>
             {
                 let stream =
                     self.reshuffled(input, used, name, &relation.partitioning, *has_priority)?;
                 Ok(Rows::Stream(Flow::of(stream)))
             }
-            Step::Reshuffle { .. } => self.table(relation, used, TableUse::Rows).map(Rows::Table),
+            Step::Repartition { .. } => self.table(relation, used, TableUse::Rows).map(Rows::Table),
             Step::Rows(input, calls) => {
                 let arguments = calls.iter().flat_map(|call| &call.arguments);
                 let stream = self.stream(input, &used.and(Used::by(arguments).places()))?;
@@ -275,7 +275,7 @@ impl Builder<'_> {
     fn table(&self, relation: &Relation, used: &Used, table_use: TableUse<'_>) -> Result<Table> {
         match &*relation.step {
             Step::Source(source) => self.source(source, used, table_use),
-            Step::Reshuffle { input, name, has_priority } => {
+            Step::Repartition { input, name, has_priority } => {
                 let stream =
                     self.reshuffled(input, used, name, &relation.partitioning, *has_priority)?;
                 let name = format!("{name}-Materialize");

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_registry::schema::SchemaType;
-use ottla_sql::engine::{CarriedOut, PersistentQuery, StatementPlan, TopicSize};
+use ottla_sql::engine::{ExecutedPlan, PersistentQuery, StatementPlan, TopicSize};
 use ottla_sql::functions::Surroundings;
 use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::Parsed;
@@ -20,9 +20,9 @@ use ottla_sql::{Engine, Outcome};
 use ottla_streams_core::TopologyTestDriver;
 
 /// A registry during an outage.
-struct Away;
+struct UnavailableRegistry;
 
-impl Schemas for Away {
+impl Schemas for UnavailableRegistry {
     fn latest(&self, _: &str) -> Option<RegisteredSchema> {
         None
     }
@@ -65,12 +65,12 @@ fn plan(engine: &mut Engine, statements: &[&str]) -> Vec<(String, String)> {
     statements.iter().map(plan).collect()
 }
 
-fn carry_out(engine: &mut Engine, (statement, plan): &(String, String)) -> CarriedOut {
+fn carry_out(engine: &mut Engine, (statement, plan): &(String, String)) -> ExecutedPlan {
     let plan = StatementPlan::from_json(&Json::parse_exact(plan).expect("JSON")).expect("a plan");
     engine.carry_out(&parse(engine, statement), &plan).expect(statement)
 }
 
-fn query(carried_out: CarriedOut) -> PersistentQuery {
+fn query(carried_out: ExecutedPlan) -> PersistentQuery {
     assert_eq!(carried_out.problem, None);
     let Outcome::Query(query) = carried_out.outcome else { panic!("no query") };
     *query
@@ -110,7 +110,7 @@ fn planned_statements_need_no_registry_and_keep_their_columns() {
     let kept = plan(&mut first, &statements);
     let city = r#",{"name":"city","type":["null","string"],"default":null}"#;
     registry.register("users-value", SchemaType::Avro, &record(city)).expect("a schema");
-    let mut second = engine(Arc::new(Away));
+    let mut second = engine(Arc::new(UnavailableRegistry));
     let done: Vec<_> = kept.iter().map(|kept| carry_out(&mut second, kept)).collect();
     assert_eq!(columns(&second, "USERS"), ["ID", "NAME"]);
     assert_eq!(columns(&second, "NAMED"), ["USER_ID", "NAME"]);
@@ -121,7 +121,7 @@ fn planned_statements_need_no_registry_and_keep_their_columns() {
 }
 
 #[test]
-fn settings_that_decided_stay_in_force() {
+fn planned_settings_stay_in_effect() {
     let mut first = engine(Arc::new(MemorySchemas::default()));
     let format = "ksql.persistence.default.format.value".to_owned();
     first.settings.insert(format.clone(), "JSON".to_owned());
@@ -172,7 +172,7 @@ fn stores_and_internal_topics_keep_their_names() {
 }
 
 #[test]
-fn a_query_that_cannot_be_built_any_more_keeps_its_place() {
+fn unbuildable_query_stays_registered() {
     let mut first = engine(Arc::new(MemorySchemas::default()));
     let mut kept = plan(
         &mut first,
@@ -234,7 +234,7 @@ fn times_stay_in_the_zone_that_a_query_was_planned_in() {
 }
 
 #[test]
-fn patterns_that_java_refuses_are_those_of_earlier_releases_alone() {
+fn invalid_patterns_are_accepted_only_from_earlier_releases() {
     let mut engine = engine(Arc::new(MemorySchemas::default()));
     let source = "CREATE STREAM clicks (at STRING)
          WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON', TIMESTAMP='at', TIMESTAMP_FORMAT='yyyy-MM-dd hh aa');";
@@ -255,8 +255,8 @@ fn patterns_that_java_refuses_are_those_of_earlier_releases_alone() {
 }
 
 #[test]
-fn statements_are_foreseen_while_the_registry_is_away() {
-    let mut engine = engine(Arc::new(Away));
+fn statements_get_provisional_plans_during_a_registry_outage() {
+    let mut engine = engine(Arc::new(UnavailableRegistry));
     engine.number_queries_from(7);
     let source =
         parse(&engine, "CREATE STREAM a (x INT) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');");
@@ -264,7 +264,7 @@ fn statements_are_foreseen_while_the_registry_is_away() {
     let waiting = parse(&engine, "CREATE STREAM b WITH (VALUE_FORMAT='AVRO') AS SELECT x FROM a;");
     let refused = engine.plan_again(&waiting).expect_err("an outage");
     assert_eq!(refused.outage.as_deref(), Some("connection refused"));
-    let plan = engine.foresee(&waiting);
+    let plan = engine.provisional_plan(&waiting);
     let query = plan.query.as_ref().expect("a query");
     assert_eq!((&query.id[..], &query.reads[..]), ("CSAS_B_7", &["A".to_owned()][..]));
     let carried_out = engine.carry_out(&waiting, &plan).expect("its place");
@@ -275,7 +275,7 @@ fn statements_are_foreseen_while_the_registry_is_away() {
 }
 
 #[test]
-fn queries_of_earlier_releases_go_on_that_new_statements_must_not_have() {
+fn queries_from_earlier_releases_skip_newer_checks() {
     let mut engine = engine(Arc::new(MemorySchemas::default()));
     let source =
         "CREATE STREAM a (n INT, l ARRAY<INT>) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');";
@@ -290,7 +290,7 @@ fn queries_of_earlier_releases_go_on_that_new_statements_must_not_have() {
 }
 
 #[test]
-fn a_query_has_an_id_of_its_own_while_the_one_before_it_ends() {
+fn terminated_query_id_is_not_reused() {
     let mut engine = engine(Arc::new(MemorySchemas::default()));
     let statements = [
         "CREATE STREAM a (id INT KEY, x INT) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');",
@@ -318,7 +318,7 @@ fn refusal(statements: &[&str]) -> Option<String> {
 }
 
 #[test]
-fn replacements_go_on_with_the_state_of_their_predecessor() {
+fn replacements_inherit_their_predecessors_state() {
     const A: &str = "CREATE STREAM a (id INT KEY, x INT, y INT) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');";
     const T: &str = "CREATE TABLE t (id INT PRIMARY KEY, x INT, y INT) WITH (KAFKA_TOPIC='users', VALUE_FORMAT='JSON');";
     let cases: BTreeMap<(&str, &str), &str> = [

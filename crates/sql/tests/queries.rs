@@ -180,7 +180,7 @@ fn rows_that_leave_a_filtered_table_are_deleted() {
 }
 
 #[test]
-fn refusals_name_the_column_and_the_nearest_one() {
+fn unknown_column_error_suggests_the_closest_name() {
     let (kind, message) = refusal("CREATE STREAM s AS SELECT page, user_ID, visti FROM clicks;");
     assert_eq!(kind, ErrorKind::Statement);
     assert!(
@@ -195,7 +195,7 @@ fn refusals_name_the_column_and_the_nearest_one() {
 }
 
 #[test]
-fn clauses_that_do_nothing_are_refused() {
+fn clauses_that_do_nothing_are_rejected() {
     let message = |statement| refusal(statement).1;
     let text = message("CREATE STREAM s AS SELECT page, user_id FROM clicks LIMIT 5;");
     assert!(text.contains("don't support LIMIT"), "{text}");
@@ -224,7 +224,7 @@ fn lists_of_lists_survive_protobuf() {
 }
 
 #[test]
-fn refused_statements_change_nothing() {
+fn rejected_statements_change_nothing() {
     let mut engine = engine();
     let statement =
         "CREATE TABLE t WITH (KEY_FORMAT='KAFKA') AS SELECT user_id, page, COUNT(*) FROM clicks
@@ -270,7 +270,7 @@ fn sources_that_queries_need_are_not_dropped() {
 }
 
 #[test]
-fn inserted_values_are_widened_and_never_cut() {
+fn inserted_values_are_widened_and_never_truncated() {
     let mut engine = engine();
     run(
         &mut engine,
@@ -369,7 +369,7 @@ fn decimal_sums_are_null_while_they_outgrow_their_column() {
 }
 
 #[test]
-fn no_topic_of_a_query_gets_a_record_that_it_would_refuse() {
+fn no_topic_of_a_query_gets_a_record_that_it_would_reject() {
     const MOST: usize = 2000;
     let (mut engine, reported) = limited(MOST as i64, i64::MAX);
     // An INTEGER takes 5 bytes in the internal encoding, and 2 in JSON.
@@ -443,7 +443,7 @@ fn records_from_the_future_do_not_move_windows() {
 }
 
 #[test]
-fn rows_that_a_schema_cannot_hold_are_passed_over() {
+fn rows_that_a_schema_cannot_hold_are_skipped() {
     let (mut engine, reported) = reporting();
     let schema = r#"{"type":"record","name":"R","fields":[{"name":"USER_ID","type":"int"}]}"#;
     let id = engine.schemas.register("given", SchemaType::Avro, schema).expect("registered");
@@ -470,7 +470,7 @@ fn asserted_topics_have_their_names_as_written() {
 }
 
 #[test]
-fn table_functions_are_refused_where_only_some_rows_are_wanted() {
+fn conditional_table_functions_are_rejected() {
     let tags = "EXPLODE(visit->tags)";
     for (expression, refused) in [
         (format!("CASE WHEN user_id = 1 THEN {tags} ELSE 'x' END"), "used in CASE: (CASE WHEN "),
@@ -492,7 +492,7 @@ fn table_functions_are_refused_where_only_some_rows_are_wanted() {
 }
 
 #[test]
-fn long_expressions_are_computed_and_longer_ones_refused() {
+fn long_expressions_are_computed_and_longer_ones_rejected() {
     let input = [("clicks", &b"p"[..], r#"{"user_id":900}"#, 5)];
     let row = |column: &str| {
         let statement = format!("CREATE STREAM s AS SELECT page, {column} AS x FROM clicks;");
@@ -563,7 +563,7 @@ impl Schemas for Protected {
 }
 
 #[test]
-fn schemas_whose_rules_are_missed_are_neither_written_nor_read() {
+fn schemas_with_unsupported_rules_are_neither_written_nor_read() {
     for format in ["AVRO", "PROTOBUF", "JSON_SR"] {
         let schemas = Arc::new(Protected(MemorySchemas::default()));
         let mut engine = Engine::new(schemas, Surroundings::default());
@@ -592,7 +592,7 @@ fn schemas_whose_rules_are_missed_are_neither_written_nor_read() {
 }
 
 #[test]
-fn ids_of_schemas_are_found_in_headers_and_not_handed_on() {
+fn schema_id_headers_are_read_but_not_forwarded() {
     let schemas = Arc::new(MemorySchemas::default());
     let mut engine = Engine::new(schemas.clone(), Surroundings::default());
     engine.topics.insert("orders".to_owned(), TopicSize { partitions: 1, replicas: 1 });
@@ -619,7 +619,7 @@ fn ids_of_schemas_are_found_in_headers_and_not_handed_on() {
 }
 
 #[test]
-fn fields_that_hold_their_own_record_have_columns() {
+fn recursive_fields_have_columns() {
     let schemas = Arc::new(MemorySchemas::default());
     let mut engine = Engine::new(schemas.clone(), Surroundings::default());
     let avro = r#"{"type":"record","name":"T","fields":[{"name":"ID","type":"int"},
@@ -645,7 +645,7 @@ fn fields_that_hold_their_own_record_have_columns() {
 }
 
 #[test]
-fn rows_that_wait_for_their_group_outlast_more_columns_of_their_source() {
+fn repartitioned_rows_stay_readable_after_columns_are_added() {
     const TABLE: &str =
         "TABLE last AS SELECT user_id, MAX(ROWTIME) AS at FROM clicks GROUP BY user_id;";
     let mut engine = engine();
@@ -669,7 +669,7 @@ fn rows_that_wait_for_their_group_outlast_more_columns_of_their_source() {
 }
 
 #[test]
-fn columns_that_nothing_reads_take_no_room_and_are_checked() {
+fn unused_columns_are_validated_but_not_stored() {
     let (mut engine, reported) = reporting();
     engine.topics.insert("cities".to_owned(), TopicSize { partitions: 1, replicas: 1 });
     let query = run(

@@ -19,7 +19,7 @@ use ottla_client::admin::NewTopic;
 use ottla_sql::json::Json;
 use ottla_sql_server::{SqlConfig, SqlServer};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Server that can be stopped and started again.
@@ -88,7 +88,7 @@ impl<'c> Sql<'c> {
             if answer.to_string().contains(wanted) {
                 return;
             }
-            assert!(start.elapsed() < PATIENCE, "{query}: {answer} instead of {wanted}");
+            assert!(start.elapsed() < WAIT_TIMEOUT, "{query}: {answer} instead of {wanted}");
             std::thread::park_timeout(PAUSE);
         }
     }
@@ -99,7 +99,7 @@ fn body(statements: &str) -> String {
 }
 
 #[test]
-fn queries_go_on_while_the_registry_is_away() {
+fn queries_continue_during_a_registry_outage() {
     let cluster = Cluster::start();
     let registry = cluster.registry(1, "127.0.0.1:0");
     let address = registry.addresses[0].to_string();
@@ -168,7 +168,7 @@ fn records_with_a_new_schema_wait_for_the_registry() {
         if let Some(cause) = sql.queries()[0].1.clone() {
             break cause;
         }
-        assert!(start.elapsed() < PATIENCE, "the record was passed over");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "the record was passed over");
         std::thread::park_timeout(PAUSE);
     };
     assert!(cause.contains("The schema registry does not answer"), "{cause}");
@@ -249,7 +249,7 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
     let registry = cluster.registry(2, &address);
     let start = Instant::now();
     while servers.iter().any(|sql| sql.queries()[0].1.is_some()) {
-        assert!(start.elapsed() < PATIENCE, "the query still waits");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "the query still waits");
         std::thread::park_timeout(PAUSE);
     }
     // Servers that change something at the same time see each other's changes.
@@ -264,7 +264,7 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
     });
     let start = Instant::now();
     while servers.iter().any(|sql| sql.ids().len() < 18) {
-        assert!(start.elapsed() < PATIENCE, "a server lacks queries");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "a server lacks queries");
         std::thread::park_timeout(PAUSE);
     }
     let ids = servers[0].ids();
@@ -320,7 +320,7 @@ fn running(ids: &[&str]) -> Vec<(String, Option<String>)> {
 }
 
 #[test]
-fn refused_commands_of_earlier_releases_stay_refused() {
+fn rejected_commands_of_earlier_releases_stay_rejected() {
     const A: &str = "CREATE STREAM a (x INT KEY, v INT) WITH (TOPIC, VALUE_FORMAT='JSON');";
     const COUNTS: &str = "CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;";
     let cluster = Cluster::start();
@@ -411,7 +411,7 @@ fn columns_that_an_earlier_release_has_added_stay() {
 }
 
 #[test]
-fn queries_keep_their_ids_behind_a_statement_that_never_ran() {
+fn queries_keep_their_ids_after_a_statement_that_never_ran() {
     let cluster = Cluster::start();
     let registry = cluster.registry(5, "127.0.0.1:0");
     let address = registry.addresses[0].to_string();
@@ -473,7 +473,7 @@ fn a_later_release_is_not_guessed_at() {
         for _ in 0..2 {
             let start = Instant::now();
             while sql.ids() != ["CSAS_B_1", "CSAS_D_4"] {
-                assert!(start.elapsed() < PATIENCE, "{:?}", sql.queries());
+                assert!(start.elapsed() < WAIT_TIMEOUT, "{:?}", sql.queries());
                 std::thread::park_timeout(PAUSE);
             }
             let [(_, None), (_, Some(cause))] = &sql.queries()[..] else { panic!("no cause") };
@@ -508,7 +508,7 @@ fn a_query_waits_for_the_one_before_it_with_its_id() {
         let start = Instant::now();
         while !sql.server.as_ref().expect("a running server").is_running() {
             assert_eq!(sql.queries(), running(&["I"]));
-            assert!(start.elapsed() < PATIENCE, "the query does not run");
+            assert!(start.elapsed() < WAIT_TIMEOUT, "the query does not run");
             std::thread::park_timeout(PAUSE);
         }
     };
@@ -541,13 +541,13 @@ fn a_start_that_fails_leaves_no_query() {
     let start = Instant::now();
     // An immediate request may still get the first attempt's error.
     while let Err(refused) = cluster.runtime.block_on(server.load()) {
-        assert!(start.elapsed() < PATIENCE, "{refused}");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "{refused}");
         std::thread::park_timeout(PAUSE);
     }
     let mut sql = Sql { cluster: &cluster, config, server: Some(server) };
     while !sql.server.as_ref().expect("a running server").is_running() {
         assert_eq!(sql.queries(), running(&["CTAS_C_0"]));
-        assert!(start.elapsed() < PATIENCE, "the query does not run");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "the query does not run");
         std::thread::park_timeout(PAUSE);
     }
     sql.stop();
@@ -570,7 +570,7 @@ fn stores_of_queries_that_were_ended_meanwhile_are_removed() {
     let wait = |is_there: bool| {
         let start = Instant::now();
         while stores.exists() != is_there {
-            assert!(start.elapsed() < PATIENCE, "stores: {}", stores.display());
+            assert!(start.elapsed() < WAIT_TIMEOUT, "stores: {}", stores.display());
             std::thread::park_timeout(PAUSE);
         }
     };
@@ -599,7 +599,7 @@ fn late_drops_delete_no_topic_that_others_use_by_then() {
     let wait_for_stream = |sql: &Sql<'_>, name: &str| {
         let start = Instant::now();
         while !sql.run("SHOW STREAMS;").to_string().contains(&format!("\"name\":\"{name}\"")) {
-            assert!(start.elapsed() < PATIENCE, "there is no stream {name}");
+            assert!(start.elapsed() < WAIT_TIMEOUT, "there is no stream {name}");
             std::thread::park_timeout(PAUSE);
         }
     };
@@ -633,7 +633,7 @@ fn tables_have_what_was_written_while_their_server_was_down() {
     );
     let start = Instant::now();
     while !sql.server.as_ref().expect("a running server").is_running() {
-        assert!(start.elapsed() < PATIENCE, "the query does not run");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "the query does not run");
         std::thread::park_timeout(PAUSE);
     }
     sql.stop();

@@ -44,7 +44,7 @@ pub(crate) type OperatorSupplier = Arc<dyn Fn() -> Box<dyn Operator> + Send + Sy
 pub struct Topology {
     /// Nodes in the order in which they were added, parents first.
     nodes: Vec<NodeSpec>,
-    places: HashMap<String, usize>,
+    indexes: HashMap<String, usize>,
     stores: Vec<StoreEntry>,
     groups: Groups,
     /// Repartition topics, with their explicit partition counts, if any.
@@ -232,17 +232,17 @@ impl Topology {
     fn add(&mut self, name: &str, parents: &[&str], kind: NodeKind) {
         self.groups.add(name);
         parents.iter().for_each(|parent| self.groups.unite(name, parent));
-        self.places.insert(name.to_owned(), self.nodes.len());
+        self.indexes.insert(name.to_owned(), self.nodes.len());
         let parents = parents.iter().map(|parent| (*parent).to_owned()).collect();
         self.nodes.push(NodeSpec { name: name.to_owned(), parents, kind });
     }
 
     fn node(&self, name: &str) -> Option<&NodeSpec> {
-        self.places.get(name).map(|place| &self.nodes[*place])
+        self.indexes.get(name).map(|index| &self.nodes[*index])
     }
 
     fn check_new(&self, name: &str) -> Result<()> {
-        if self.places.contains_key(name) {
+        if self.indexes.contains_key(name) {
             return Err(Error::topology(format!("Processor {name} is already added.")));
         }
         Ok(())

@@ -87,7 +87,7 @@ impl Application {
         if topology.has_stores_on_disk() {
             let opened =
                 StateDirectory::open(&settings.state_dir, &settings.application_id, process_id)?;
-            opened.restrict(settings.lets_group_write);
+            opened.restrict(settings.is_group_writable);
             process_id = opened.process_id;
             directory = Some(Arc::new(opened));
         }

@@ -22,7 +22,7 @@ use crate::state::State;
 use crate::state_dir::{OpenError, Positions, TaskState, TopicIds};
 use crate::task_timeout::TaskTimeout;
 use crate::thread::input;
-use crate::topics::CREATION_PATIENCE;
+use crate::topics::TOPIC_PROPAGATION_TIMEOUT;
 
 /// Name of the global stores' directory, next to the task directories.
 pub(crate) const FOLDER: &str = "global";
@@ -207,7 +207,7 @@ impl<'a> Reader<'a> {
         let mut partitions = Vec::new();
         for topic in topics {
             let known = self.ask(async |consumer| {
-                consumer.cluster().metadata_once_known(&[topic], CREATION_PATIENCE).await
+                consumer.cluster().metadata_once_known(&[topic], TOPIC_PROPAGATION_TIMEOUT).await
             });
             let found = known.await?.partitions_of(topic);
             if found.is_empty() {
@@ -313,7 +313,7 @@ impl<'a> GlobalThread<'a> {
     /// Polls once and applies the records to the stores.
     async fn step(&mut self) -> Result<()> {
         let mut records = self.reader.ask(async |consumer| consumer.poll(PAUSE).await).await?;
-        let renewed = self.begin_renewed()?;
+        let renewed = self.reset_recreated_topics()?;
         // These records were fetched from an offset that belonged to the old topic.
         records.retain(|record| !renewed.contains_key(&record.topic));
         if records.is_empty() {
@@ -343,7 +343,7 @@ impl<'a> GlobalThread<'a> {
 
 impl GlobalThread<'_> {
     /// Resets the stores whose topics were deleted and recreated. Returns those topics.
-    fn begin_renewed(&mut self) -> Result<TopicIds> {
+    fn reset_recreated_topics(&mut self) -> Result<TopicIds> {
         let consumer = &mut self.reader.consumer;
         let application = self.reader.application;
         let image = consumer.cluster().metadata();

@@ -121,7 +121,7 @@ impl WholeTopology<'_> {
 /// Returns the indexes in `list` of the topics in `group`, skipping topics that are not listed.
 fn places(group: &[Arc<str>], list: &[&Arc<str>]) -> Vec<i16> {
     let places = group.iter().filter_map(|topic| list.iter().position(|listed| *listed == topic));
-    places.filter_map(|place| i16::try_from(place).ok()).collect()
+    places.filter_map(|index| i16::try_from(index).ok()).collect()
 }
 
 #[cfg(test)]

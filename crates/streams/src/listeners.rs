@@ -75,17 +75,17 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    pub fn restore(&self, tell: impl FnOnce(&dyn StateRestoreListener)) {
+    pub fn restore(&self, notify: impl FnOnce(&dyn StateRestoreListener)) {
         let listener = self.restore.read().clone();
         if let Some(listener) = listener {
-            tell(&*listener);
+            notify(&*listener);
         }
     }
 
-    pub fn standby(&self, tell: impl FnOnce(&dyn StandbyUpdateListener)) {
+    pub fn standby(&self, notify: impl FnOnce(&dyn StandbyUpdateListener)) {
         let listener = self.standby.read().clone();
         if let Some(listener) = listener {
-            tell(&*listener);
+            notify(&*listener);
         }
     }
 }

@@ -10,7 +10,7 @@ use ottla_client::{ClientConfig, ConsumerConfig, ProducerConfig};
 use ottla_streams_core::assignor::{AssignmentConfig, RackAwareStrategy, RackAwareness};
 use ottla_streams_core::{Error, ErrorKind, Result, StreamsConfig};
 
-use crate::warnings::{ClientWarnings, left_to_the_brokers};
+use crate::warnings::{ClientWarnings, broker_controlled_warnings};
 
 /// Prefixes that restrict a setting to one kind of client or to internal topics.
 pub const KEY_PREFIXES: [&str; 7] = [
@@ -54,7 +54,7 @@ pub(crate) struct Settings {
     /// Task state older than this is deleted at startup. `None` disables the deletion.
     pub state_age_max: Option<Duration>,
     /// True if the state directory is group-writable.
-    pub lets_group_write: bool,
+    pub is_group_writable: bool,
     /// A thread commits early when its unwritten store changes exceed this size.
     pub unwritten_bytes: usize,
     /// Interval between summary log lines. `None` disables them.
@@ -116,7 +116,7 @@ impl Settings {
         if has_streams_group {
             // Streams groups handle member IDs and epochs the same way as the consumer protocol.
             main.group_protocol = GroupProtocol::Consumer;
-            warnings.extend(left_to_the_brokers(config));
+            warnings.extend(broker_controlled_warnings(config));
         }
         Ok(Self {
             application_id: config.application_id().to_owned(),
@@ -137,7 +137,7 @@ impl Settings {
                 .map_or_else(|| std::env::temp_dir().join("kafka-streams"), PathBuf::from),
             cleanup_delay: milliseconds("state.cleanup.delay.ms")?,
             state_age_max: milliseconds("state.cleanup.dir.max.age.ms").ok(),
-            lets_group_write: is_true(config, "allow.os.group.write.access"),
+            is_group_writable: is_true(config, "allow.os.group.write.access"),
             unwritten_bytes: count("statestore.uncommitted.max.bytes", 0).unwrap_or(usize::MAX),
             summary_interval: milliseconds("log.summary.interval.ms")
                 .ok()

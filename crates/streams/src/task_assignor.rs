@@ -23,7 +23,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 use crate::application::Application;
 use crate::errors::failed;
 use crate::thread::ThreadHandle;
-use crate::topics::{self, CREATION_PATIENCE};
+use crate::topics::{self, TOPIC_PROPAGATION_TIMEOUT};
 
 /// Assignor of a thread's consumer.
 pub(crate) struct TaskAssignor {
@@ -146,7 +146,7 @@ impl TaskAssignor {
     fn may_pass(&self, error: &Error) -> bool {
         let mut since = self.application.source_missing_since.lock();
         error.kind() == ErrorKind::MissingSourceTopic
-            && since.get_or_insert_with(Instant::now).elapsed() < CREATION_PATIENCE
+            && since.get_or_insert_with(Instant::now).elapsed() < TOPIC_PROPAGATION_TIMEOUT
     }
 
     async fn config(

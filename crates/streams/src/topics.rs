@@ -13,7 +13,7 @@ use crate::errors::{failed, streams};
 use crate::settings::Settings;
 
 /// Time allowed for a new topic's metadata to reach all brokers.
-pub(crate) const CREATION_PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const TOPIC_PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Creates any missing internal topics and returns all tasks.
 pub(crate) async fn prepare(

@@ -10,7 +10,7 @@ use ottla_streams_core::config::keys::{KEYS, find};
 
 /// Settings that the brokers control in a streams group, each with the equivalent group setting, if
 /// any.
-const LEFT_TO_THE_BROKERS: [(&str, Option<&str>); 11] = [
+const BROKER_CONTROLLED_SETTINGS: [(&str, Option<&str>); 11] = [
     ("acceptable.recovery.lag", None),
     ("heartbeat.interval.ms", Some("streams.heartbeat.interval.ms")),
     ("max.warmup.replicas", None),
@@ -82,11 +82,11 @@ impl ClientWarnings {
 
 /// Returns warnings for classic protocol settings that have non-default values under
 /// `group.protocol=streams`.
-pub(crate) fn left_to_the_brokers(config: &StreamsConfig) -> Vec<String> {
+pub(crate) fn broker_controlled_warnings(config: &StreamsConfig) -> Vec<String> {
     let warnings = config.settings().filter_map(|(key, value)| {
         let prefixes = ["consumer.", "main.consumer."];
         let name = prefixes.iter().find_map(|prefix| key.strip_prefix(prefix)).unwrap_or(key);
-        let (_, of_group) = LEFT_TO_THE_BROKERS.iter().find(|(left, _)| *left == name)?;
+        let (_, of_group) = BROKER_CONTROLLED_SETTINGS.iter().find(|(left, _)| *left == name)?;
         if find(name).is_some_and(|known| known.default == Some(value.trim())) {
             return None;
         }

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn logins_in_the_address_of_a_catalog_are_refused_and_not_shown() {
+    fn credentials_in_a_catalog_uri_are_rejected_and_not_shown() {
         let error = read(&["iceberg.catalog.uri=https://ann:hush@c"]).err().expect("refused");
         assert!(error.contains("no login") && !error.contains("hush"), "{error}");
     }

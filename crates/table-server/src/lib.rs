@@ -25,5 +25,5 @@ mod writing;
 
 pub use config::{CatalogConfig, TablesConfig};
 pub use rest::CatalogServer;
-pub use topics::{LOOKUP_INTERVAL, TableTopic, Wanted};
+pub use topics::{DesiredTables, LOOKUP_INTERVAL, TableTopic};
 pub use writing::TableServer;

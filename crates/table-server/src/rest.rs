@@ -27,7 +27,7 @@ use crate::catalog::BucketCatalog;
 use crate::config::{CatalogConfig, invalid};
 
 /// How long shutdown waits for requests in progress.
-const STOP_PATIENCE: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A running REST catalog server.
 pub struct CatalogServer {
@@ -86,7 +86,7 @@ impl CatalogServer {
 
     /// Stops listening.
     pub async fn stop(self) {
-        self.http.stop(STOP_PATIENCE).await;
+        self.http.stop(SHUTDOWN_TIMEOUT).await;
     }
 }
 

@@ -13,7 +13,7 @@ const COMMIT_INTERVAL_MAX: Duration = Duration::from_hours(12);
 
 /// The tables to write, according to the cluster metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Wanted {
+pub struct DesiredTables {
     pub topics: Vec<TableTopic>,
     /// False in a single-broker cluster, which needs no election.
     pub has_other_brokers: bool,

@@ -40,7 +40,7 @@ use self::tasks::Tasks;
 use crate::catalog::{BucketCatalog, Catalog, ForeignCatalog};
 use crate::config::{TablesConfig, invalid};
 use crate::error::COMMIT;
-use crate::topics::{LOOKUP_INTERVAL, Wanted};
+use crate::topics::{DesiredTables, LOOKUP_INTERVAL};
 
 /// Timeout for leaving the group on shutdown.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -75,7 +75,7 @@ impl TableServer {
         node_id: i32,
         jobs: JobMonitor,
         guard: impl FnOnce(Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore>,
-        wanted: impl Fn() -> Wanted + Send + 'static,
+        wanted: impl Fn() -> DesiredTables + Send + 'static,
     ) -> Result<Self, StartError> {
         let store = guard(config.store.open().map_err(invalid)?);
         let catalog: Arc<dyn Catalog> = match config.foreign {
@@ -103,14 +103,14 @@ impl TableServer {
 async fn supervise(
     shared: Arc<Shared>,
     member: Member,
-    wanted: Box<dyn Fn() -> Wanted + Send>,
+    wanted: Box<dyn Fn() -> DesiredTables + Send>,
     mut stopped: oneshot::Receiver<()>,
 ) {
     let mut tasks = Tasks::new(Arc::clone(&shared));
     let mut election = None;
     let mut is_stopping = false;
     loop {
-        let Wanted { mut topics, has_other_brokers } = wanted();
+        let DesiredTables { mut topics, has_other_brokers } = wanted();
         if has_other_brokers && !topics.is_empty() {
             let join = || Election::join(&shared.client, member, shared.jobs.job(&COMMIT));
             let election = election.get_or_insert_with(join);

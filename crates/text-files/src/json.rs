@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 /// Number of bytes needed to detect the encoding.
-const TELLING_BYTES: usize = 4;
+const DETECTION_BYTES: usize = 4;
 
 #[derive(Clone, Copy)]
 enum Encoding {
@@ -104,7 +104,7 @@ impl JsonPieces {
         self.rest.extend_from_slice(piece);
         let encoding = match self.encoding {
             Some(encoding) => encoding,
-            None if self.rest.len() < TELLING_BYTES => return Cow::Borrowed(&[]),
+            None if self.rest.len() < DETECTION_BYTES => return Cow::Borrowed(&[]),
             None => {
                 let (encoding, mark) = Encoding::of(&self.rest);
                 self.rest.drain(..mark);

@@ -17,7 +17,7 @@ pub struct Property {
 
 /// A character and its position in the file.
 #[derive(Clone, Copy)]
-struct Spot {
+struct PositionedChar {
     character: char,
     line: usize,
     column: usize,
@@ -32,14 +32,14 @@ pub fn parse(text: &str) -> Result<Vec<Property>, Mistake> {
     let mut properties = Vec::new();
     let mut lines = text.split('\n').enumerate();
     while let Some((index, line)) = lines.next() {
-        let mut logical = spots(index, line);
+        let mut logical = positioned_chars(index, line);
         if logical.first().is_none_or(|first| matches!(first.character, '#' | '!')) {
             continue;
         }
         while ends_with_continuation(&logical) {
             logical.pop();
             let Some((index, next)) = lines.next() else { break };
-            logical.extend(spots(index, next));
+            logical.extend(positioned_chars(index, next));
         }
         let (key, value) = split(&logical);
         let key = unescape(key)?;
@@ -50,16 +50,16 @@ pub fn parse(text: &str) -> Result<Vec<Property>, Mistake> {
 }
 
 /// Returns the characters of a line after its indentation.
-fn spots(index: usize, line: &str) -> Vec<Spot> {
-    let all = line.chars().enumerate().map(|(at, character)| Spot {
+fn positioned_chars(index: usize, line: &str) -> Vec<PositionedChar> {
+    let all = line.chars().enumerate().map(|(at, character)| PositionedChar {
         character,
         line: index + 1,
         column: at + 1,
     });
-    all.skip_while(Spot::is_blank).collect()
+    all.skip_while(PositionedChar::is_blank).collect()
 }
 
-impl Spot {
+impl PositionedChar {
     fn is_blank(&self) -> bool {
         matches!(self.character, ' ' | '\t' | '\u{c}')
     }
@@ -69,12 +69,12 @@ impl Spot {
     }
 }
 
-fn ends_with_continuation(line: &[Spot]) -> bool {
+fn ends_with_continuation(line: &[PositionedChar]) -> bool {
     line.iter().rev().take_while(|spot| spot.character == '\\').count() % 2 == 1
 }
 
 /// Splits a line into key and value. The key ends at the first unescaped separator or whitespace.
-fn split(line: &[Spot]) -> (&[Spot], &[Spot]) {
+fn split(line: &[PositionedChar]) -> (&[PositionedChar], &[PositionedChar]) {
     let mut is_escaped = false;
     let end = line.iter().position(|spot| {
         let is_end = !is_escaped && (spot.is_blank() || spot.is_separator());
@@ -89,12 +89,12 @@ fn split(line: &[Spot]) -> (&[Spot], &[Spot]) {
     (key, trim_start(value))
 }
 
-fn trim_start(line: &[Spot]) -> &[Spot] {
+fn trim_start(line: &[PositionedChar]) -> &[PositionedChar] {
     let start = line.iter().position(|spot| !spot.is_blank());
     &line[start.unwrap_or(line.len())..]
 }
 
-fn unescape(mut rest: &[Spot]) -> Result<String, Mistake> {
+fn unescape(mut rest: &[PositionedChar]) -> Result<String, Mistake> {
     let mut plain = String::with_capacity(rest.len());
     while let [first, after @ ..] = rest {
         let (character, length) = match (first.character, after.first()) {
@@ -117,14 +117,14 @@ fn unescape(mut rest: &[Spot]) -> Result<String, Mistake> {
 
 /// Decodes a `\uXXXX` escape or a surrogate pair. Returns the character and the number of input
 /// characters consumed.
-fn unicode(rest: &[Spot]) -> Option<(char, usize)> {
+fn unicode(rest: &[PositionedChar]) -> Option<(char, usize)> {
     let units = [code_unit(rest), rest.get(ESCAPE_LEN..).and_then(code_unit)];
     units[0]?;
     let character = char::decode_utf16(units.into_iter().flatten()).next()?.ok()?;
     Some((character, character.len_utf16() * ESCAPE_LEN))
 }
 
-fn code_unit(rest: &[Spot]) -> Option<u16> {
+fn code_unit(rest: &[PositionedChar]) -> Option<u16> {
     let escape: String = rest.get(..ESCAPE_LEN)?.iter().map(|spot| spot.character).collect();
     let digits = escape.strip_prefix("\\u")?;
     // `from_str_radix` would also accept a sign.
@@ -132,7 +132,7 @@ fn code_unit(rest: &[Spot]) -> Option<u16> {
     u16::from_str_radix(digits, 16).ok().filter(|_| is_hexadecimal)
 }
 
-fn malformed(rest: &[Spot]) -> Mistake {
+fn malformed(rest: &[PositionedChar]) -> Mistake {
     let escape: String = rest.iter().take(ESCAPE_LEN).map(|spot| spot.character).collect();
     Mistake {
         line: rest[0].line,

@@ -49,8 +49,8 @@ impl<'a> Search<'a> {
     /// Returns whether `certificate` chains to a trusted certificate. `below` counts the
     /// intermediate CAs on the path so far.
     fn has_issuer(&mut self, certificate: &Details<'_>, below: u32) -> bool {
-        for place in 0..self.trusted.len() {
-            let issuer = self.trusted[place];
+        for index in 0..self.trusted.len() {
+            let issuer = self.trusted[index];
             if issuer.subject == certificate.issuer
                 && issuer.is_understood()
                 && may_issue(&issuer)
@@ -62,8 +62,8 @@ impl<'a> Search<'a> {
         if below == AUTHORITIES_MAX {
             return false;
         }
-        for place in 0..self.sent.len() {
-            let issuer = self.sent[place];
+        for index in 0..self.sent.len() {
+            let issuer = self.sent[index];
             let is_authority = issuer.version == 3
                 && issuer.authorities_below_max().is_some_and(|max| below <= max)
                 && issuer.signs_certificates()

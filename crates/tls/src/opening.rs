@@ -8,7 +8,7 @@ use rustls::unbuffered::{ConnectionState, EncodeTlsData, UnbufferedStatus};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::failure::TlsFailure;
-use crate::server::{ServerTls, say_farewell};
+use crate::server::{ServerTls, close_after_alert};
 use crate::session::{RECORD_MAX, Session, record_end};
 
 /// Maximum bytes buffered during a handshake. This is twice the largest message that rustls
@@ -78,7 +78,7 @@ impl ServerTls {
                     }
                     // The client may have disconnected without waiting for the alert.
                     if stream.write_all(&leaving).await.is_ok() {
-                        say_farewell(stream).await;
+                        close_after_alert(stream).await;
                     }
                     return Err(refused(error));
                 }

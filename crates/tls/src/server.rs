@@ -23,8 +23,8 @@ use crate::trust::Trust;
 use crate::verifier::ClientVerifier;
 
 /// Limits on draining input from a rejected peer while the alert is delivered.
-const FAREWELL_BYTES_MAX: usize = 64 << 10;
-const FAREWELL_TIME_MAX: Duration = Duration::from_secs(1);
+const DRAIN_BYTES_MAX: usize = 64 << 10;
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// TLS for a listener's connections. [`reload`](Self::reload) affects all clones.
 #[derive(Clone, Debug)]
@@ -171,7 +171,7 @@ impl ServerTls {
             Ok(stream) => Ok(stream),
             Err((error, mut stream)) => {
                 if TlsFailure::of(&error).is_some() {
-                    say_farewell(&mut stream).await;
+                    close_after_alert(&mut stream).await;
                 }
                 Err(TlsFailure::explain(error))
             }
@@ -208,16 +208,16 @@ impl ServerTls {
 
 /// Closes a connection gracefully, so that the peer can read the alert. Closing with unread input
 /// would cause a TCP reset.
-pub(crate) async fn say_farewell<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) {
+pub(crate) async fn close_after_alert<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) {
     // The peer may already have disconnected.
-    let _ = tokio::time::timeout(FAREWELL_TIME_MAX, read_to_end(stream)).await;
+    let _ = tokio::time::timeout(DRAIN_TIMEOUT, read_to_end(stream)).await;
 }
 
 async fn read_to_end<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) {
     if stream.shutdown().await.is_ok() {
         let mut buffer = [0; 1024];
         let mut bytes = 0;
-        while bytes < FAREWELL_BYTES_MAX {
+        while bytes < DRAIN_BYTES_MAX {
             match stream.read(&mut buffer).await {
                 Ok(0) | Err(_) => return,
                 Ok(read) => bytes += read,

@@ -118,16 +118,18 @@ impl Session {
     }
 
     fn open_record(&mut self, record: &mut [u8]) -> Result<Content, Error> {
-        let (kind, place) = self.reading.open(record)?;
-        let message = &record[place.clone()];
+        let (kind, plaintext_range) = self.reading.open(record)?;
+        let message = &record[plaintext_range.clone()];
         match (kind, message) {
-            (DATA, _) => Ok(Content::Data(place)),
+            (DATA, _) => Ok(Content::Data(plaintext_range)),
             (ALERT, [_, 0]) => Ok(Content::End),
             (ALERT, [_, 90]) => Ok(Content::Own),
             (ALERT, [_, code]) => Err(Error::AlertReceived(AlertDescription::from(*code))),
             // A KeyUpdate: the peer has switched keys and may ask us to do the same.
-            (HANDSHAKE, [24, 0, 0, 1, wish @ (0 | 1)]) if self.reading.format == Format::Tls13 => {
-                self.owes_new_keys |= *wish == 1;
+            (HANDSHAKE, [24, 0, 0, 1, update_requested @ (0 | 1)])
+                if self.reading.format == Format::Tls13 =>
+            {
+                self.owes_new_keys |= *update_requested == 1;
                 let secrets = self.kernel.update_rx_secret()?;
                 self.reading = Keys::new(ProtocolVersion::TLSv1_3, secrets)?;
                 Ok(Content::Own)

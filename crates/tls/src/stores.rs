@@ -98,9 +98,10 @@ fn warn_of_readers(path: &Path) {
     const READABLE_BY_ALL: u32 = 0o004;
     /// Paths that have been warned about. Listeners may share a store, and stores are reloaded
     /// repeatedly.
-    static TOLD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+    static WARNED_PATHS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
     let mode = fs::metadata(path).map_or(0, |metadata| metadata.permissions().mode());
-    if mode & READABLE_BY_ALL != 0 && TOLD.lock().is_ok_and(|mut told| told.insert(path.to_owned()))
+    if mode & READABLE_BY_ALL != 0
+        && WARNED_PATHS.lock().is_ok_and(|mut warned_paths| warned_paths.insert(path.to_owned()))
     {
         let path = path.display();
         tracing::warn!(

@@ -336,7 +336,7 @@ async fn reloads_count_for_new_connections_and_keep_the_names() {
 }
 
 #[test]
-fn trials_tell_whether_both_ends_would_take_each_other() {
+fn trial_handshake_reports_whether_both_sides_accept_each_other() {
     let root = fixture("root.pem");
     let own = fixture("client.pem");
     let demands = [

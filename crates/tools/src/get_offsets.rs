@@ -33,7 +33,7 @@ fn get_offsets(arguments: &[String]) -> Result<(), Stop> {
     if !servers.trim_end_matches(',').split(',').all(has_port) {
         return Err(options.usage("Please provide valid host:port like host1:9091,host2:9092\n"));
     }
-    let wanted = Wanted::new(&options).map_err(|failure| occurred(failure.message))?;
+    let wanted = OffsetQuery::new(&options).map_err(|failure| occurred(failure.message))?;
     let mut properties = connect::command_config(options.text("command-config")?)
         .map_err(|stop| occurred(stop.err.trim_end()))?;
     properties.insert("client.id".to_owned(), "GetOffsetShell".to_owned());
@@ -96,7 +96,7 @@ fn has_port(address: &str) -> bool {
 }
 
 /// The requested partitions and the kind of offset to look up.
-struct Wanted {
+struct OffsetQuery {
     rules: Vec<Rule>,
     spec: OffsetSpec,
 }
@@ -124,7 +124,7 @@ impl Partitions {
     }
 }
 
-impl Wanted {
+impl OffsetQuery {
     fn new(options: &Options<'_>) -> Result<Self, Failure> {
         if options.has("topic-partitions") && (options.has("topic") || options.has("partitions")) {
             let message = "--topic-partitions cannot be used with --topic or --partitions";
@@ -212,7 +212,7 @@ fn spec(time: &str) -> Result<OffsetSpec, Failure> {
 /// Returns the offsets of the selected partitions, sorted by partition name.
 async fn fetch(
     admin: &Admin,
-    wanted: &Wanted,
+    wanted: &OffsetQuery,
     exclude_internal: bool,
 ) -> Result<Vec<(TopicPartition, i64)>, Failure> {
     let topics = admin.list_topics(!exclude_internal).await?;
@@ -271,7 +271,7 @@ mod tests {
             (":2", Some(("any", 2)), ("any", 1)),
         ] {
             let rule = rule(pattern).unwrap_or_else(|failure| panic!("{pattern}: {failure:?}"));
-            let wanted = Wanted { rules: vec![rule], spec: OffsetSpec::Latest };
+            let wanted = OffsetQuery { rules: vec![rule], spec: OffsetSpec::Latest };
             if let Some((topic, partition)) = allowed {
                 assert!(wanted.allows(topic, partition), "{pattern}");
             }

@@ -25,7 +25,7 @@ const ABOUT: &str = "Shows what needs attention in a cluster. Exits with status 
      Set their credentials as user:password in the --command-config file:\n  \
      connect.basic.auth.user.info\n  sql.basic.auth.user.info\n";
 
-const NEEDS_PERSON: u8 = 1;
+const NEEDS_ATTENTION: u8 = 1;
 const NO_ANSWER: u8 = 2;
 
 /// The default addresses of the broker and of the servers that may run alongside it.
@@ -63,7 +63,7 @@ fn status(arguments: &[String]) -> Result<(), Stop> {
         loop {
             let looked = target.look(&admin).await;
             if !watches {
-                return tell_once(&target.brokers, &looked, is_json);
+                return report_once(&target.brokers, &looked, is_json);
             }
             output::line(match (&looked, is_json) {
                 (_, true) => json::json(&looked).to_string(),
@@ -88,14 +88,14 @@ fn parser() -> Parser {
     parser
 }
 
-fn tell_once(brokers: &str, looked: &Result<Health, Error>, is_json: bool) -> Result<(), Stop> {
+fn report_once(brokers: &str, looked: &Result<Health, Error>, is_json: bool) -> Result<(), Stop> {
     match looked {
         _ if is_json => output::line(json::json(looked))?,
         Ok(health) => output::line(screen::screen(brokers, health))?,
         Err(_) => {}
     }
     let (err, code) = match looked {
-        Ok(health) if health.needs_person() => (String::new(), NEEDS_PERSON),
+        Ok(health) if health.needs_attention() => (String::new(), NEEDS_ATTENTION),
         Ok(_) => return Ok(()),
         Err(error) => (no_answer(brokers, error), NO_ANSWER),
     };

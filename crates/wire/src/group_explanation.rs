@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn least_sizes_match_empty_elements() {
+    fn minimum_sizes_match_empty_elements() {
         let bytes = |explanation: &GroupExplanation| explanation.field().expect("short").data.len();
         let none = bytes(&GroupExplanation::default());
         let mut one =

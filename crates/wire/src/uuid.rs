@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_kafkas() {
+    fn string_format_matches_kafka() {
         for (id, text) in [
             (Uuid::ZERO, "AAAAAAAAAAAAAAAAAAAAAA"),
             (Uuid::ONE, "AAAAAAAAAAAAAAAAAAAAAQ"),

@@ -221,7 +221,7 @@ fn patches_timestamps_and_keeps_the_checksum_right() {
 }
 
 #[test]
-fn places_keys_as_kafka_does() {
+fn partitions_keys_as_kafka_does() {
     for line in read_text("murmur2.txt").lines() {
         let fields: Vec<&str> = line.split(' ').collect();
         let hex = &fields[0][1..];
@@ -295,7 +295,7 @@ fn deliberate(expected: &str, outcome: &Result<Summary, BatchError>) -> Option<&
 }
 
 #[test]
-fn judges_as_kafka_does() {
+fn validates_batches_as_kafka_does() {
     let bytes = read("verdicts.bin");
     let mut rest: &[u8] = &bytes;
     let mut differences = Vec::new();

@@ -15,10 +15,10 @@ use crate::disk::is_out_of_descriptors;
 
 /// One in this many files is closed if the system runs out of descriptors before the limit is
 /// reached.
-const GIVEN_BACK_SHARE: usize = 4;
+const EVICTION_DIVISOR: usize = 4;
 
 /// The eviction order: a file's last-use time, then its number.
-type Turn = (u64, u64);
+type LruKey = (u64, u64);
 
 /// The open files of a broker's logs.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub struct Descriptors {
     /// have the same time.
     openings: AtomicU64,
     /// Keyed by each file's last-use time at insertion, which may be stale.
-    open: Mutex<BTreeMap<Turn, Arc<OpenFile>>>,
+    open: Mutex<BTreeMap<LruKey, Arc<OpenFile>>>,
     /// Files that were evicted while they were in use.
     pinned: Mutex<Vec<Weak<dyn File>>>,
     /// The length of `pinned`, which lets the usual case skip the lock.
@@ -116,7 +116,7 @@ impl Descriptors {
         loop {
             match open() {
                 Ok(file) => return Ok(self.admit(file)),
-                Err(error) if is_out_of_descriptors(&error) && self.give_back() > 0 => {}
+                Err(error) if is_out_of_descriptors(&error) && self.evict_some() > 0 => {}
                 Err(error) => return Err(error),
             }
         }
@@ -152,9 +152,9 @@ impl Descriptors {
     }
 
     /// Evicts some files to free descriptors, and returns how many.
-    fn give_back(&self) -> usize {
+    fn evict_some(&self) -> usize {
         let mut open = self.open.lock();
-        let count = open.len().div_ceil(GIVEN_BACK_SHARE);
+        let count = open.len().div_ceil(EVICTION_DIVISOR);
         let evicted = take_oldest(&mut open, count);
         drop(open);
         let count = evicted.len();
@@ -164,7 +164,7 @@ impl Descriptors {
 }
 
 /// Removes and returns the least recently used files.
-fn take_oldest(open: &mut BTreeMap<Turn, Arc<OpenFile>>, count: usize) -> Vec<Arc<OpenFile>> {
+fn take_oldest(open: &mut BTreeMap<LruKey, Arc<OpenFile>>, count: usize) -> Vec<Arc<OpenFile>> {
     let mut taken = Vec::with_capacity(count);
     while taken.len() < count
         && let Some(((placed, number), file)) = open.pop_first()

@@ -26,7 +26,7 @@ fn cluster_with_orders(runtime: &Runtime) -> (Cluster, Browser) {
     let setups = vec![with_console(Setup::new()), Setup::new(), Setup::new()];
     let cluster = Cluster::start_on(setups, Voters::InLog, SETTINGS);
     let assignment = ["--create", "--topic", "orders", "--replica-assignment", "1:2,2:3,3:1"];
-    cluster.tool_in_time(1, "topics", &assignment);
+    cluster.retry_tool(1, "topics", &assignment);
     let record = |number: usize| {
         let partition = i32::try_from(number % 3).expect("small");
         ProducerRecord::new("orders", format!("{number:0500}")).with_partition(partition)

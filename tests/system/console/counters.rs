@@ -151,7 +151,7 @@ fn partitions_explain_an_outage_and_get_their_preferred_leaders_back() {
     let mut cluster =
         Cluster::start_on(setups, Voters::Configured, "auto.leader.rebalance.enable=false\n");
     for (topic, replicas) in [("pair", "3:2"), ("lone", "3")] {
-        cluster.tool_in_time(
+        cluster.retry_tool(
             1,
             "topics",
             &["--create", "--topic", topic, "--replica-assignment", replicas],

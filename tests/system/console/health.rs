@@ -16,7 +16,7 @@ use crate::harness::client::{Client, now_ms};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
 use crate::harness::records;
-use crate::harness::wait::{PATIENCE, until, until_true};
+use crate::harness::wait::{WAIT_TIMEOUT, until, until_true};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -235,7 +235,7 @@ fn members_are_shown_with_the_cause_of_the_rebalance_and_keep_a_reset_off() {
             .lacks("Delete the group");
         assert!(page.html.contains("disabled>Reset offsets"));
         browser.post(&path, "reset", &[("to", "oldest")]).says("lag 2").lacks("--to-earliest");
-        runtime.block_on(consumer.close(PATIENCE)).expect("closed");
+        runtime.block_on(consumer.close(WAIT_TIMEOUT)).expect("closed");
         browser.await_text(&path, "app left");
         browser.post(&path, "reset", &[("to", "oldest")]).says("lag 3");
     }
@@ -268,7 +268,7 @@ fn a_broker_that_hangs_leaves_the_figures_of_the_others_on_the_pages() {
     // The broker is not fenced while the test runs.
     let cluster =
         Cluster::start_on(setups, Voters::Configured, "broker.session.timeout.ms=600000\n");
-    cluster.tool_in_time(
+    cluster.retry_tool(
         1,
         "topics",
         &["--create", "--topic", "orders", "--replica-assignment", "1,3"],

@@ -13,7 +13,7 @@ use ottla_http_server::parameters;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 pub const CLIENT_ID: &str = "ottla-console";
 pub const CLIENT_SECRET: &str = "of:the-console";
@@ -98,7 +98,7 @@ fn signed() -> Value {
 
 impl State {
     fn serve(&mut self, mut stream: &TcpStream, address: SocketAddrV4) -> io::Result<()> {
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
         let mut reader = BufReader::new(stream);
         let lines = reader.by_ref().lines().map_while(Result::ok);
         let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();

@@ -216,7 +216,7 @@ fn a_compacted_topic_is_read_to_its_end() {
 fn partitions_of_a_dead_broker_are_named_and_no_file_lacks_them() {
     let setups = vec![with_console(Setup::new()), Setup::new(), Setup::new()];
     let mut cluster = Cluster::start_on(setups, Voters::Configured, "");
-    cluster.tool_in_time(
+    cluster.retry_tool(
         1,
         "topics",
         &["--create", "--topic", "orders", "--replica-assignment", "1,2,3"],

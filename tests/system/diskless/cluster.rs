@@ -58,7 +58,7 @@ fn create(cluster: &Cluster, topic: &str, values: &[(&str, &str)]) {
     let mut arguments =
         vec!["--create", "--if-not-exists", "--topic", topic, "--replica-assignment", "2"];
     arguments.extend(values.iter().map(String::as_str));
-    cluster.tool_in_time(1, "topics", &arguments);
+    cluster.retry_tool(1, "topics", &arguments);
 }
 
 /// Waits until a broker other than `former` is the only replica of partition 0, and returns that
@@ -110,7 +110,7 @@ fn producer_goes_on_while_leaders_stop_hang_and_lose_their_disks() {
 fn partition_waits_for_records_that_the_store_lacks_and_then_has_two_replicas() {
     let (mut cluster, folder) = three_nodes(LONG_SESSION_MS);
     let set = |cluster: &Cluster, value: &str| {
-        cluster.tool_in_time(1, "configs", &["--topic", TOPIC, "--alter", "--add-config", value]);
+        cluster.retry_tool(1, "configs", &["--topic", TOPIC, "--alter", "--add-config", value]);
     };
     create(&cluster, TOPIC, &[("min.insync.replicas", "1")]);
     let writer = Writer::start(cluster.bootstrap(), TOPIC, 1);

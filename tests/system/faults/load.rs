@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
 use crate::harness::cluster::Cluster;
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 /// The topic that is written, and its copy.
 pub const TOPIC: &str = "written";
@@ -57,7 +57,7 @@ impl Load {
         assert_eq!(values.len(), written, "records that were written, and that are there");
         println!("{written} records, none lost, doubled or out of order");
         runtime.block_on(in_order(&cluster.bootstrap(), written));
-        runtime.block_on(self.copier.streams.close(PATIENCE));
+        runtime.block_on(self.copier.streams.close(WAIT_TIMEOUT));
         println!("{written} records copied in transactions, each once");
     }
 }
@@ -108,9 +108,9 @@ async fn in_order(servers: &str, count: usize) {
             assert!(value[..] == *next.to_string().as_bytes(), "copy {next} is {value:?}");
             next += 1;
         }
-        assert!(begun.elapsed() < 2 * PATIENCE, "{next} of {count} records were copied");
+        assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "{next} of {count} records were copied");
     }
-    consumer.close(PATIENCE).await.expect("closed");
+    consumer.close(WAIT_TIMEOUT).await.expect("closed");
 }
 /// Writes numbers until `is_over` is set, and returns the count.
 async fn write(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>) -> usize {

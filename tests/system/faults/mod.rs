@@ -20,9 +20,9 @@ use tokio::runtime::Runtime;
 
 use self::load::{COPY, Load, TOPIC};
 use crate::harness::cluster::{Cluster, Voters};
-use crate::harness::disk::OwnDisk;
+use crate::harness::disk::PrivateDisk;
 use crate::harness::node::Setup;
-use crate::harness::own_network::{OwnNetwork, Place};
+use crate::harness::own_network::{Place, PrivateNetwork};
 use crate::harness::probe::Probe;
 use crate::harness::random::Random;
 use crate::harness::wait::until;
@@ -79,9 +79,9 @@ impl Fault {
 
 /// The fault injection facilities that are available on this system.
 struct Means {
-    network: Option<OwnNetwork>,
-    small: Option<OwnDisk>,
-    stalling: Option<OwnDisk>,
+    network: Option<PrivateNetwork>,
+    small: Option<PrivateDisk>,
+    stalling: Option<PrivateDisk>,
 }
 
 impl Means {
@@ -95,17 +95,17 @@ impl Means {
     }
 
     /// Prepares the setups of three nodes.
-    fn prepare(network: Option<OwnNetwork>) -> (Means, Vec<Setup>) {
+    fn prepare(network: Option<PrivateNetwork>) -> (Means, Vec<Setup>) {
         let setups = [Setup::new(), Setup::new(), Setup::new()];
-        let stalling = OwnDisk::stalling(&setups[1].data, STALLING_MEGABYTES);
-        let small = OwnDisk::small(&setups[2].data, DISK_MEGABYTES);
+        let stalling = PrivateDisk::stalling(&setups[1].data, STALLING_MEGABYTES);
+        let small = PrivateDisk::small(&setups[2].data, DISK_MEGABYTES);
         if stalling.is_none() || small.is_none() {
             println!("skipped: this system cannot mount a disk that fills up or stalls");
         }
         let disks = [None, stalling.as_ref(), small.as_ref()];
         let placed = (1..).zip(setups).zip(disks).map(|((id, setup), disk)| {
-            let group = network.as_ref().map(|_| OwnNetwork::prefix(id));
-            let prefixes = [group, disk.map(OwnDisk::prefix)];
+            let group = network.as_ref().map(|_| PrivateNetwork::prefix(id));
+            let prefixes = [group, disk.map(PrivateDisk::prefix)];
             let prefix: Vec<String> = prefixes.into_iter().flatten().collect();
             if prefix.is_empty() { setup } else { setup.within(&prefix.join(" ")) }
         });
@@ -117,7 +117,7 @@ impl Means {
 #[test]
 fn faults_of_one_node_cost_no_record_and_little_time() {
     let name = "faults::faults_of_one_node_cost_no_record_and_little_time";
-    let network = match OwnNetwork::enter(name) {
+    let network = match PrivateNetwork::enter(name) {
         Place::Own(network) => Some(network),
         Place::Shared => None,
         Place::Elsewhere => return,
@@ -201,7 +201,7 @@ fn happen(cluster: &mut Cluster, probe: &Probe, fault: Fault, means: &Means) -> 
         Fault::LeaderCutOff => {
             let network = means.network.as_ref().expect("allowed");
             let silence = probe.silence(|| network.cut_off(leader, &cluster.addresses()));
-            network.mend();
+            network.heal();
             silence
         }
         Fault::DiskFull => {

@@ -21,7 +21,7 @@ use ottla_wire::messages::{
 use ottla_wire::records::{BatchBuilder, BatchOptions, Batches};
 use ottla_wire::{ErrorCode, Message as _, Reader, Records, Writer};
 
-use crate::harness::wait::{PATIENCE, until};
+use crate::harness::wait::{WAIT_TIMEOUT, until};
 
 /// The last versions that identify topics by name instead of by ID.
 const PRODUCE_VERSION: i16 = 12;
@@ -42,9 +42,9 @@ impl Client {
     /// # Errors
     /// Fails if the node does not accept the connection.
     pub fn open(address: SocketAddr) -> io::Result<Client> {
-        let stream = TcpStream::connect_timeout(&address, PATIENCE)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_write_timeout(Some(PATIENCE))?;
+        let stream = TcpStream::connect_timeout(&address, WAIT_TIMEOUT)?;
+        stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
+        stream.set_write_timeout(Some(WAIT_TIMEOUT))?;
         stream.set_nodelay(true)?;
         Ok(Client { stream, next_correlation_id: 0 })
     }

@@ -14,7 +14,7 @@ use rustix::process::Signal;
 
 use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup};
-use crate::harness::wait::{PATIENCE, until};
+use crate::harness::wait::{WAIT_TIMEOUT, until};
 
 /// A running cluster. Node ids begin at 1.
 pub struct Cluster {
@@ -133,10 +133,10 @@ impl Cluster {
     /// Retries a tool in a node's environment until it succeeds. Panics with the last output on
     /// timeout.
     #[track_caller]
-    pub fn tool_in_time(&self, id: i32, verb: &str, arguments: &[&str]) {
+    pub fn retry_tool(&self, id: i32, verb: &str, arguments: &[&str]) {
         let begun = Instant::now();
         while let Err(said) = self.try_tool_at(id, verb, arguments) {
-            assert!(begun.elapsed() < PATIENCE, "{verb} {arguments:?}: {said}");
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "{verb} {arguments:?}: {said}");
         }
     }
 

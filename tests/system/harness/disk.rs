@@ -13,21 +13,21 @@ use crate::harness::wait::until;
 const STALLED_MAX: u32 = 40;
 
 /// A file system in a separate mount namespace, which exists as long as the holder process runs.
-pub struct OwnDisk {
+pub struct PrivateDisk {
     holder: Child,
     folder: PathBuf,
 }
 
-impl OwnDisk {
+impl PrivateDisk {
     /// Mounts a file system of this size on `folder`. Returns `None` if the system does not allow
     /// it.
-    pub fn small(folder: &Path, megabytes: usize) -> Option<OwnDisk> {
-        OwnDisk::mount(folder, &format!("-t tmpfs -o size={megabytes}m none"))
+    pub fn small(folder: &Path, megabytes: usize) -> Option<PrivateDisk> {
+        PrivateDisk::mount(folder, &format!("-t tmpfs -o size={megabytes}m none"))
     }
 
     /// Mounts a file system that can be stalled on `folder`. Returns `None` if the system does not
     /// allow it.
-    pub fn stalling(folder: &Path, megabytes: u64) -> Option<OwnDisk> {
+    pub fn stalling(folder: &Path, megabytes: u64) -> Option<PrivateDisk> {
         if !geteuid().is_root() {
             return None;
         }
@@ -35,10 +35,10 @@ impl OwnDisk {
         File::create(&image).and_then(|file| file.set_len(megabytes << 20)).expect("room");
         let made = Command::new("mkfs.ext4").arg("-q").arg(&image).status().ok()?;
         assert!(made.success(), "mkfs.ext4 has failed");
-        OwnDisk::mount(folder, &format!("-o loop '{}'", image.display()))
+        PrivateDisk::mount(folder, &format!("-o loop '{}'", image.display()))
     }
 
-    fn mount(folder: &Path, source: &str) -> Option<OwnDisk> {
+    fn mount(folder: &Path, source: &str) -> Option<PrivateDisk> {
         fs::create_dir_all(folder).expect("a writable folder");
         let ready = folder.with_extension("ready");
         let script = format!(
@@ -62,7 +62,7 @@ impl OwnDisk {
             }
             holder.try_wait().expect("a child can be waited for").map(|_| false)
         });
-        is_mounted.then(|| OwnDisk { holder, folder: folder.to_owned() })
+        is_mounted.then(|| PrivateDisk { holder, folder: folder.to_owned() })
     }
 
     /// Returns the command prefix that runs a program in the disk's namespace.
@@ -96,7 +96,7 @@ impl OwnDisk {
     }
 }
 
-impl Drop for OwnDisk {
+impl Drop for PrivateDisk {
     fn drop(&mut self) {
         let _ = self.holder.kill();
         let _ = self.holder.wait();
@@ -107,7 +107,7 @@ impl Drop for OwnDisk {
 pub struct Stalled<'a> {
     freezer: Child,
     #[expect(dead_code, reason = "the disk outlives its end")]
-    disk: &'a OwnDisk,
+    disk: &'a PrivateDisk,
 }
 
 impl Drop for Stalled<'_> {

@@ -14,23 +14,23 @@ const INSIDE: &str = "OTTLA_TEST_OWN_NETWORK";
 const FIRST_GROUP: i32 = 30_001;
 
 /// The network that the test runs in.
-pub struct OwnNetwork(());
+pub struct PrivateNetwork(());
 
 /// Where the rest of a test runs.
 pub enum Place {
     /// In this process, with a private network.
-    Own(OwnNetwork),
+    Own(PrivateNetwork),
     /// In this process, with the host's network.
     Shared,
     /// The whole test has already passed in a child process with a private network.
     Elsewhere,
 }
 
-impl OwnNetwork {
+impl PrivateNetwork {
     /// Reruns the named test in a private network, if the system allows it.
     pub fn enter(test: &str) -> Place {
         if std::env::var_os(INSIDE).is_some() {
-            return Place::Own(OwnNetwork(()));
+            return Place::Own(PrivateNetwork(()));
         }
         let is_possible = geteuid().is_root()
             && runs(Command::new("nft").arg("--version"))
@@ -59,7 +59,7 @@ impl OwnNetwork {
         format!("setpriv --regid {} --clear-groups", FIRST_GROUP - 1 + node)
     }
 
-    /// Drops all packets between a node and the other nodes, until [`OwnNetwork::mend`].
+    /// Drops all packets between a node and the other nodes, until [`PrivateNetwork::heal`].
     /// Connections stay open but receive nothing.
     pub fn cut_off(&self, node: i32, addresses: &[SocketAddr]) {
         let mut rules =
@@ -74,7 +74,7 @@ impl OwnNetwork {
         assert!(runs(Command::new("nft").arg(&rules)), "no such rules: {rules}");
     }
 
-    /// Drops all packets from processes in `groups` to `others`, until [`OwnNetwork::mend`].
+    /// Drops all packets from processes in `groups` to `others`, until [`PrivateNetwork::heal`].
     pub fn isolate(&self, groups: &[i32], others: &[SocketAddr]) {
         let mut rules =
             String::from("table ip split {\nchain out {\ntype filter hook output priority 0;\n");
@@ -88,7 +88,7 @@ impl OwnNetwork {
     }
 
     /// Heals the network partition.
-    pub fn mend(&self) {
+    pub fn heal(&self) {
         assert!(runs(Command::new("nft").args(["delete", "table", "ip", "split"])));
     }
 }

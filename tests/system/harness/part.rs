@@ -14,7 +14,7 @@ use crate::harness::process::Process;
 use crate::harness::wait::until;
 
 /// Request timeout.
-const ANSWER: Duration = Duration::from_secs(30);
+const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An `ottla` subcommand that takes a configuration file and serves HTTP.
 pub struct Part {
@@ -107,7 +107,7 @@ fn ask(address: SocketAddrV4, method: &str, path: &str, body: &str) -> Option<(u
     let request = request.header("Content-Type", "application/json");
     let request = request.body(body.to_owned().into()).expect("a valid request");
     let runtime = runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let answer = runtime.block_on(exchange(&address.to_string(), request, ANSWER)).ok()?;
+    let answer = runtime.block_on(exchange(&address.to_string(), request, HTTP_TIMEOUT)).ok()?;
     let body = String::from_utf8_lossy(answer.body()).into_owned();
     Some((answer.status().as_u16(), body))
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ottla_client::consumer::ConsumerRecord;
 use ottla_client::{Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord};
 
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 /// Client settings, including the bootstrap servers.
 pub type Settings = Vec<(String, String)>;
@@ -27,7 +27,7 @@ pub async fn write(settings: &Settings, records: Vec<ProducerRecord>) {
     for delivery in deliveries {
         delivery.await.expect("written");
     }
-    producer.close(PATIENCE).await.expect("closed");
+    producer.close(WAIT_TIMEOUT).await.expect("closed");
 }
 
 /// Reads all currently committed records of a topic, ordered by partition and offset.
@@ -44,10 +44,10 @@ pub async fn read(settings: &Settings, topic: &str) -> Vec<ConsumerRecord> {
     for (partition, end) in ends {
         while consumer.position(&partition).await.expect("a position") < end {
             records.extend(consumer.poll(Duration::from_millis(100)).await.expect("readable"));
-            assert!(begun.elapsed() < 2 * PATIENCE, "{topic} can't be read to its end");
+            assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "{topic} can't be read to its end");
         }
     }
-    consumer.close(PATIENCE).await.expect("closed");
+    consumer.close(WAIT_TIMEOUT).await.expect("closed");
     records.sort_by_key(|record| (record.partition, record.offset));
     records
 }

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The timeout for all waits, which is long enough for a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Pause between two checks of a condition.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -12,12 +12,12 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// Polls until `look` returns a value.
 #[track_caller]
 pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(seen) = look() {
             return seen;
         }
-        assert!(Instant::now() < deadline, "not seen in {PATIENCE:?}: {what}");
+        assert!(Instant::now() < deadline, "not seen in {WAIT_TIMEOUT:?}: {what}");
         thread::park_timeout(PAUSE);
     }
 }

@@ -9,7 +9,7 @@ use ottla_streams::{
     StoreType, StreamsBuilder, StreamsConfig, Suppressed, TimeWindows,
 };
 
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 /// Topics that the application reads: amounts by customer, payments, and names.
 pub const INPUTS: [&str; 3] = ["orders", "payments", "names"];
@@ -32,7 +32,7 @@ pub async fn start(servers: &str, folder: &Path) -> KafkaStreams {
     steps(&builder).expect("valid steps");
     let streams = KafkaStreams::new(&builder.build().expect("valid"), config).expect("valid");
     streams.start().expect("started");
-    let running = tokio::time::timeout(PATIENCE, streams.wait_for(State::Running)).await;
+    let running = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running)).await;
     running.expect("in time").expect("it runs");
     streams
 }

@@ -35,7 +35,7 @@ fn golden() -> PathBuf {
 const SETTLED: Duration = Duration::from_secs(15);
 
 #[test]
-fn state_of_the_last_release_goes_on_where_it_was() {
+fn state_from_the_last_release_resumes() {
     let inventory = std::fs::read_to_string(golden().join("inventory.txt")).expect("readable");
     goes_on(Shop::unpack(&golden().join("shop.tar.gz")), &inventory);
 }

@@ -14,7 +14,7 @@ use crate::harness::node::{Node, Setup};
 use crate::harness::part::Part;
 use crate::harness::records::{self, Settings, number, text};
 use crate::harness::tools::Tools;
-use crate::harness::wait::{PATIENCE, until};
+use crate::harness::wait::{WAIT_TIMEOUT, until};
 use crate::kept::{application, schemas, statements};
 
 /// Timestamp of the first order, aligned to a ten-second window.
@@ -215,7 +215,7 @@ impl Shop {
     /// Shuts the application and the queries down cleanly.
     pub fn stop_work(&mut self) {
         let application = self.application.take().expect("it was started");
-        assert!(self.runtime.block_on(application.close(PATIENCE)), "it closes in time");
+        assert!(self.runtime.block_on(application.close(WAIT_TIMEOUT)), "it closes in time");
         self.sql.process.stop();
     }
 

@@ -20,7 +20,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::harness::process::Process;
 use crate::harness::records::Settings;
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 /// Length of the windows in which orders are counted.
 pub const WINDOW_MS: i64 = 5_000;
@@ -68,7 +68,7 @@ pub fn configure(process: &mut Process, settings: &Settings, registry: &str) {
 }
 
 /// Returns whether the last state that the process printed is `RUNNING`.
-pub fn is_at_work(process: &Process) -> bool {
+pub fn is_in_running_state(process: &Process) -> bool {
     let output = process.output();
     output.lines().rev().find_map(|line| line.strip_prefix("state ")) == Some("RUNNING")
 }
@@ -151,7 +151,7 @@ fn runs_until_it_is_stopped() {
         streams.start().expect("started");
         tokio::select! {
             ended = streams.wait_for(State::NotRunning) => panic!("it ended by itself: {ended:?}"),
-            _ = stop.recv() => assert!(streams.close(PATIENCE).await, "it closes in time"),
+            _ = stop.recv() => assert!(streams.close(WAIT_TIMEOUT).await, "it closes in time"),
         }
     });
 }

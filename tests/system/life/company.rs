@@ -9,9 +9,9 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use crate::harness::cluster::{Cluster, Voters};
-use crate::harness::disk::OwnDisk;
+use crate::harness::disk::PrivateDisk;
 use crate::harness::node::{Setup, own_host};
-use crate::harness::own_network::OwnNetwork;
+use crate::harness::own_network::PrivateNetwork;
 use crate::harness::part::Part;
 use crate::harness::process::Process;
 use crate::life::application;
@@ -23,7 +23,7 @@ use crate::life::writer::{Writer, Writing};
 
 /// Timeout for results to be correct after an event. Group sessions have to expire first, and then
 /// transactions have to complete.
-const PATIENCE: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The node that has a small dedicated disk, and the size of that disk.
 pub const DISK_NODE: i32 = 3;
@@ -73,9 +73,9 @@ pub struct Company {
     pub users: Users,
     pub cluster: Cluster,
     /// The third node's disk, if this system allows mounting it.
-    pub disk: Option<OwnDisk>,
+    pub disk: Option<PrivateDisk>,
     /// The private network, if this system supports it.
-    pub network: Option<OwnNetwork>,
+    pub network: Option<PrivateNetwork>,
     /// The two addresses that the registry alternates between.
     pub registry_addresses: [SocketAddrV4; 2],
     /// File name of the nodes' current certificate.
@@ -87,17 +87,17 @@ pub struct Company {
 
 impl Company {
     /// Starts all components and the flow of orders. The nodes and servers run `program`.
-    pub fn found(network: Option<OwnNetwork>, program: &Path) -> Company {
+    pub fn found(network: Option<PrivateNetwork>, program: &Path) -> Company {
         let setups = [(); 3].map(|()| {
             let mut setup = logins::listen(Setup::new());
             program.clone_into(&mut setup.program);
             setup
         });
-        let disk = OwnDisk::small(&setups[2].data, DISK_MEGABYTES);
+        let disk = PrivateDisk::small(&setups[2].data, DISK_MEGABYTES);
         let disks = [None, None, disk.as_ref()];
         let placed = (1..).zip(setups).zip(disks).map(|((id, setup), disk)| {
-            let group = network.as_ref().map(|_| OwnNetwork::prefix(id));
-            let prefixes = [group, disk.map(OwnDisk::prefix)];
+            let group = network.as_ref().map(|_| PrivateNetwork::prefix(id));
+            let prefixes = [group, disk.map(PrivateDisk::prefix)];
             let prefix: Vec<String> = prefixes.into_iter().flatten().collect();
             if prefix.is_empty() { setup } else { setup.within(&prefix.join(" ")) }
         });
@@ -141,7 +141,7 @@ impl Company {
                 (&mut connect.process, CONNECT),
                 (&mut registry.process, REGISTRY),
             ] {
-                process.prefix = OwnNetwork::prefix(group);
+                process.prefix = PrivateNetwork::prefix(group);
             }
         }
         let runtime = Runtime::new().expect("a runtime");
@@ -193,7 +193,7 @@ impl Company {
         let settings = self.users.streams.settings(&self.cluster);
         let registry = urls(&self.registry_addresses);
         application::configure(&mut self.streams, &settings, &registry);
-        self.streams.start(application::is_at_work);
+        self.streams.start(application::is_in_running_state);
     }
 
     #[track_caller]
@@ -271,10 +271,10 @@ impl Company {
             for process in [&mut self.streams, &mut self.sql.process, &mut self.connect.process] {
                 process.must_run();
             }
-            if begun.elapsed() >= PATIENCE {
+            if begun.elapsed() >= WAIT_TIMEOUT {
                 self.describe();
                 let differences = differences.join("\n");
-                panic!("after {event} results are wrong for {PATIENCE:?}:\n{differences}");
+                panic!("after {event} results are wrong for {WAIT_TIMEOUT:?}:\n{differences}");
             }
             std::thread::park_timeout(Duration::from_millis(100));
         }

@@ -63,8 +63,8 @@ fn sums(orders: &[Order]) -> BTreeMap<String, String> {
     let mut sums: BTreeMap<&str, (u64, i64)> = BTreeMap::new();
     for order in orders {
         let (count, sum) = sums.entry(&order.customer).or_default();
-        *count = *count + 1;
-        *sum = *sum + order.amount;
+        *count += 1;
+        *sum += order.amount;
     }
     let row = |(customer, (count, total)): (&str, _)| (customer.to_owned(), sum(count, total));
     sums.into_iter().map(row).collect()

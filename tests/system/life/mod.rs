@@ -31,7 +31,7 @@ use std::time::{Duration, Instant};
 
 use company::Company;
 
-use crate::harness::own_network::{OwnNetwork, Place};
+use crate::harness::own_network::{Place, PrivateNetwork};
 use crate::harness::random::Random;
 
 /// The last event. A failed run prints it after the output of all processes.
@@ -57,7 +57,7 @@ fn results_are_those_of_the_input_whatever_happens() {
         return;
     };
     let name = "life::results_are_those_of_the_input_whatever_happens";
-    let network = match OwnNetwork::enter(name) {
+    let network = match PrivateNetwork::enter(name) {
         Place::Own(network) => Some(network),
         Place::Shared => None,
         Place::Elsewhere => return,

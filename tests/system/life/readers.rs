@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
 use crate::harness::records::{Settings, text};
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 /// A group with one member.
 pub struct Reader {
@@ -104,5 +104,5 @@ async fn read(
         let values = records.iter().map(|record| text(record.value.as_ref()));
         seen.lock().expect("no panic").extend(values);
     }
-    consumer.close(PATIENCE).await.expect("closed");
+    consumer.close(WAIT_TIMEOUT).await.expect("closed");
 }

@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 
 use crate::harness::client::now_ms;
 use crate::harness::records::{self, Settings};
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 /// Number of customers.
 const CUSTOMERS: i64 = 40;
@@ -148,7 +148,7 @@ impl Writer {
 
     /// Closes the producer.
     pub async fn close(self) {
-        self.producer.close(PATIENCE).await.expect("closed");
+        self.producer.close(WAIT_TIMEOUT).await.expect("closed");
     }
 }
 

@@ -6,7 +6,7 @@ use ottla_wire::messages::ShareFetchRequest;
 use super::single::{EARLIEST, Queue, accept, commit, take};
 use super::{GROUP, LETTERS, TOPIC};
 use crate::harness::client::Client;
-use crate::harness::wait::{PATIENCE, until_true};
+use crate::harness::wait::{WAIT_TIMEOUT, until_true};
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
@@ -76,7 +76,7 @@ async fn job_is_delivered_again_after(arguments: &str) {
     assert_eq!(hanging.call(&session, 1).expect("a response").error_code, 0);
     let mut member = queue.member().await;
     accept(&mut member, &["job"]).await;
-    member.close(PATIENCE).await.expect("closed");
+    member.close(WAIT_TIMEOUT).await.expect("closed");
     queue.tool("share-groups", &format!("--group {GROUP} {arguments}"));
     accept(&mut queue.member().await, &["job"]).await;
 }

@@ -5,7 +5,7 @@ use ottla_client::{AcknowledgeType, ProducerRecord, ShareConsumer, ShareRecord};
 use super::{GROUP, LETTERS, SETTINGS, TOPIC};
 use crate::harness::node::{Node, Setup};
 use crate::harness::records::{self, at};
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 pub const EARLIEST: &str = "share.auto.offset.reset=earliest";
 
@@ -66,7 +66,7 @@ impl Queue {
 
 /// Waits for the next records, which must be these jobs.
 pub async fn take(member: &mut ShareConsumer, jobs: &[&str]) -> Vec<ShareRecord> {
-    let records = member.poll(PATIENCE).await.expect("records");
+    let records = member.poll(WAIT_TIMEOUT).await.expect("records");
     assert_eq!(records.iter().filter_map(|record| record.value_str()).collect::<Vec<_>>(), jobs);
     records
 }

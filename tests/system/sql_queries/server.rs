@@ -19,7 +19,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::harness::node::{Node, Setup};
 use crate::harness::part::Part;
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 /// A timestamp on a full hour.
 pub const START_MS: i64 = 1_600_002_000_000;
@@ -90,7 +90,7 @@ pub async fn until<T, F: Future<Output = Outcome<Option<T>>>>(
     what: &str,
     mut check: impl FnMut() -> F,
 ) -> Outcome<T> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while Instant::now() < deadline {
@@ -99,7 +99,7 @@ pub async fn until<T, F: Future<Output = Outcome<Option<T>>>>(
             return Ok(result);
         }
     }
-    Err(format!("not seen in {PATIENCE:?}: {what}"))
+    Err(format!("not seen in {WAIT_TIMEOUT:?}: {what}"))
 }
 
 impl SqlNode {
@@ -150,7 +150,8 @@ impl SqlNode {
             .header("Content-Type", "application/json")
             .body(Bytes::from(body.to_string()))
             .map_err(text)?;
-        let (head, answer) = self.http.open(request, PATIENCE).await.map_err(text)?.into_parts();
+        let (head, answer) =
+            self.http.open(request, WAIT_TIMEOUT).await.map_err(text)?.into_parts();
         if head.status.is_success() {
             return Ok(answer);
         }
@@ -307,7 +308,7 @@ impl SqlNode {
         let count: i64 = ends.values().sum();
         let mut records = Vec::new();
         while (records.len() as i64) < count {
-            let polled = consumer.poll(PATIENCE).await.map_err(text)?;
+            let polled = consumer.poll(WAIT_TIMEOUT).await.map_err(text)?;
             if polled.is_empty() {
                 return Err(format!("{topic} returns {} of {count} records", records.len()));
             }

@@ -9,7 +9,7 @@ use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
 
 #[test]
-fn segments_wait_on_disk_while_the_bucket_is_away() {
+fn segments_stay_on_disk_while_the_bucket_is_unavailable() {
     let Some(mut bucket) = Bucket::start() else { return };
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let store = bucket.store("");

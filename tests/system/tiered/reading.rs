@@ -9,7 +9,7 @@ use super::stage::{TIERED, TOPIC, node_with_folder, offloaded, read, value, writ
 use crate::harness::client::Client;
 use crate::harness::records::{self, Settings, at, text};
 use crate::harness::tools::Tools;
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 const GROUP: &str = "workers";
 
@@ -90,13 +90,13 @@ async fn share_group_that_begins_by_time_gets_every_remote_record_once() {
     let mut next = 0;
     let begun = Instant::now();
     while next < 200 {
-        assert!(begun.elapsed() < 2 * PATIENCE, "no record at {next}: {}", node.output());
+        assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "no record at {next}: {}", node.output());
         for record in &member.poll(Duration::from_millis(100)).await.expect("records") {
             assert_eq!((record.offset, text(record.value.as_ref())), (next, value(next)));
             next += 1;
         }
     }
-    member.close(PATIENCE).await.expect("closed");
+    member.close(WAIT_TIMEOUT).await.expect("closed");
 }
 
 #[test]

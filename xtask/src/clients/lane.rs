@@ -1,4 +1,4 @@
-//! A test suite (`Lane`) is a project command or a cargo command, with its expected duration.
+//! A test suite (`TestSuite`) is a project command or a cargo command, with its expected duration.
 
 use anyhow::{Result, ensure};
 
@@ -7,7 +7,7 @@ const CLIENT_SEED_COUNT: u64 = 4000;
 
 /// A test suite: one command that starts its own nodes.
 #[derive(Clone, Debug)]
-pub struct Lane {
+pub struct TestSuite {
     pub name: String,
     /// Expected duration on two cores while other suites are running.
     pub minutes: f64,
@@ -37,10 +37,10 @@ pub enum SeedInput {
     ClientRange,
 }
 
-impl Lane {
+impl TestSuite {
     /// Creates a suite that runs a subcommand of the `judges` program.
-    pub fn new(name: &str, minutes: f64, arguments: &[&str]) -> Lane {
-        Lane {
+    pub fn new(name: &str, minutes: f64, arguments: &[&str]) -> TestSuite {
+        TestSuite {
             name: name.to_owned(),
             minutes,
             program: Program::Judges,
@@ -51,26 +51,26 @@ impl Lane {
     }
 
     /// Creates a suite that runs a `cargo xtask` subcommand.
-    pub fn xtask(name: &str, minutes: f64, arguments: &[&str]) -> Lane {
-        Lane { program: Program::Xtask, ..Lane::new(name, minutes, arguments) }
+    pub fn xtask(name: &str, minutes: f64, arguments: &[&str]) -> TestSuite {
+        TestSuite { program: Program::Xtask, ..TestSuite::new(name, minutes, arguments) }
     }
 
     /// Creates a suite that runs Rust tests. `selection` holds space-separated `cargo test`
     /// arguments.
-    pub fn tests(name: &str, minutes: f64, selection: &str) -> Lane {
+    pub fn tests(name: &str, minutes: f64, selection: &str) -> TestSuite {
         let mut arguments = vec!["test", "--quiet", "--workspace"];
         arguments.extend(selection.split(' '));
-        Lane { program: Program::Cargo, ..Lane::new(name, minutes, &arguments) }
+        TestSuite { program: Program::Cargo, ..TestSuite::new(name, minutes, &arguments) }
     }
 
     /// Sets an environment variable to a number.
-    pub fn env(mut self, name: &'static str, value: u64) -> Lane {
+    pub fn env(mut self, name: &'static str, value: u64) -> TestSuite {
         self.environment.push((name, value.to_string()));
         self
     }
 
     /// Makes the suite use this seed, or consecutive seeds that start with it.
-    pub fn with_seed(mut self, seed: u64) -> Lane {
+    pub fn with_seed(mut self, seed: u64) -> TestSuite {
         match self.seed_input {
             SeedInput::Variable => {}
             SeedInput::FromOption => self.arguments.extend(["--from".to_owned(), seed.to_string()]),
@@ -85,11 +85,11 @@ impl Lane {
 
 /// Returns the named suites, or all suites if `names` is empty. A name without an exact match is
 /// treated as a prefix.
-pub fn select(lanes: Vec<Lane>, names: &[String]) -> Result<Vec<Lane>> {
+pub fn select(lanes: Vec<TestSuite>, names: &[String]) -> Result<Vec<TestSuite>> {
     if names.is_empty() {
         return Ok(lanes);
     }
-    let matches = |lane: &Lane, name: &String| {
+    let matches = |lane: &TestSuite, name: &String| {
         let is_prefix = lanes.iter().all(|other| other.name != *name);
         lane.name == *name || is_prefix && lane.name.starts_with(name)
     };
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     fn selected(name: &str) -> Result<Vec<String>> {
-        let lanes = ["groups", "groups-long", "java"].map(|name| Lane::new(name, 1.0, &[]));
+        let lanes = ["groups", "groups-long", "java"].map(|name| TestSuite::new(name, 1.0, &[]));
         let lanes = select(lanes.to_vec(), &[name.to_owned()])?;
         Ok(lanes.into_iter().map(|lane| lane.name).collect())
     }
@@ -119,7 +119,8 @@ mod tests {
 
     #[test]
     fn the_seed_reaches_each_kind_of_program() {
-        let seeded = |seed_input| Lane { seed_input, ..Lane::new("a", 1.0, &[]) }.with_seed(7);
+        let seeded =
+            |seed_input| TestSuite { seed_input, ..TestSuite::new("a", 1.0, &[]) }.with_seed(7);
         assert_eq!(seeded(SeedInput::Variable).environment, [("OTTLA_TEST_SEED", "7".to_owned())]);
         assert_eq!(seeded(SeedInput::FromOption).arguments, ["--from", "7"]);
         let range = ("CLIENT_SEEDS", "7..4007".to_owned());

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::lane::{Lane, SeedInput};
+use super::lane::{SeedInput, TestSuite};
 
 /// Kafka test classes that take more than about a minute: the class, the number of suites it is
 /// split into, and the minutes per suite.
@@ -28,8 +28,8 @@ const MINUTES: &str = "OTTLA_TEST_MINUTES";
 const ROUNDS: &str = "OTTLA_TEST_ROUNDS";
 
 /// Returns the suites that CI runs.
-pub fn short() -> Vec<Lane> {
-    let suite = |name: &str, minutes| Lane::new(name, minutes, &["conformance", name]);
+pub fn short() -> Vec<TestSuite> {
+    let suite = |name: &str, minutes| TestSuite::new(name, minutes, &["conformance", name]);
     vec![
         suite("kcat", 0.5),
         suite("confluent-kafka", 1.0),
@@ -44,38 +44,38 @@ pub fn short() -> Vec<Lane> {
         suite("registry-go", 1.0),
         suite("manual", 0.5),
         suite("console", 3.0),
-        Lane::new("kafka-tools", 4.0, &["conformance", "kafka-tools", "--part", "short"]),
-        Lane::new("groups", 3.0, &["conformance", "groups", "--part", "short"]),
-        Lane::new("exchange", 3.5, &["conformance", "exchange", "--part", "short"]),
-        Lane::new("differ", 5.0, &["differ", "--short"]),
-        Lane::new("nginx", 1.0, &["nginx"]),
-        Lane::xtask("packages", 2.0, &["package", "--trial", "--folder", "package-trial"]),
+        TestSuite::new("kafka-tools", 4.0, &["conformance", "kafka-tools", "--part", "short"]),
+        TestSuite::new("groups", 3.0, &["conformance", "groups", "--part", "short"]),
+        TestSuite::new("exchange", 3.5, &["conformance", "exchange", "--part", "short"]),
+        TestSuite::new("differ", 5.0, &["differ", "--short"]),
+        TestSuite::new("nginx", 1.0, &["nginx"]),
+        TestSuite::xtask("packages", 2.0, &["package", "--trial", "--folder", "package-trial"]),
         drill("java", "2"),
     ]
 }
 
 /// Returns the suites that run only when named, or in the soak test.
-pub fn long(root: &Path) -> Result<Vec<Lane>> {
+pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
     let mut lanes = vec![
-        Lane::new("differ-all", 8.0, &["differ"]),
-        Lane::new("kafka-tools-long", 3.0, &["conformance", "kafka-tools", "--part", "long"]),
-        Lane::new("groups-long", 3.0, &["conformance", "groups", "--part", "long"]),
-        Lane::new("exchange-long", 4.5, &["conformance", "exchange", "--part", "long"]),
-        Lane::new("connect-group", 4.5, &["conformance", "connect"]),
-        Lane::new("console-kafka", 3.5, &["conformance", "console", "--against", "kafka"]),
-        Lane::new("iceberg", 3.5, &["conformance", "iceberg"]),
-        Lane::new("moving-groups", 5.0, &["conformance", "moving-groups"]),
-        Lane::xtask("life", 4.5, &["life", "--minutes", "3"]),
-        Lane::xtask("life-upgrade", 20.0, &["life", "--minutes", "3", "--upgrade"]),
-        Lane::new("mixed-cluster", 5.0, &["conformance", "cluster"]),
-        Lane::new("streams", 5.0, &["streams", "--records", "20000"]),
-        Lane::new("pipeline", 1.0, &["pipeline", "--lines", "10000"]),
-        Lane::new("notes", 0.5, &["pipeline", "--notes"]),
-        Lane::xtask("clouds", 4.0, &["clouds"]),
+        TestSuite::new("differ-all", 8.0, &["differ"]),
+        TestSuite::new("kafka-tools-long", 3.0, &["conformance", "kafka-tools", "--part", "long"]),
+        TestSuite::new("groups-long", 3.0, &["conformance", "groups", "--part", "long"]),
+        TestSuite::new("exchange-long", 4.5, &["conformance", "exchange", "--part", "long"]),
+        TestSuite::new("connect-group", 4.5, &["conformance", "connect"]),
+        TestSuite::new("console-kafka", 3.5, &["conformance", "console", "--against", "kafka"]),
+        TestSuite::new("iceberg", 3.5, &["conformance", "iceberg"]),
+        TestSuite::new("moving-groups", 5.0, &["conformance", "moving-groups"]),
+        TestSuite::xtask("life", 4.5, &["life", "--minutes", "3"]),
+        TestSuite::xtask("life-upgrade", 20.0, &["life", "--minutes", "3", "--upgrade"]),
+        TestSuite::new("mixed-cluster", 5.0, &["conformance", "cluster"]),
+        TestSuite::new("streams", 5.0, &["streams", "--records", "20000"]),
+        TestSuite::new("pipeline", 1.0, &["pipeline", "--lines", "10000"]),
+        TestSuite::new("notes", 0.5, &["pipeline", "--notes"]),
+        TestSuite::xtask("clouds", 4.0, &["clouds"]),
     ];
     for part in ["controller", "quorum", "voters"] {
         let name = format!("mixed-cluster-{part}");
-        lanes.push(Lane::new(&name, 5.0, &["conformance", "cluster", "--only", part]));
+        lanes.push(TestSuite::new(&name, 5.0, &["conformance", "cluster", "--only", part]));
     }
     lanes.extend(system_tests());
     lanes.extend(simulations());
@@ -95,41 +95,42 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
 
 /// Returns the suites of the soak test: all long suites, and the short suites that depend on the
 /// seed.
-pub fn soak(root: &Path) -> Result<Vec<Lane>> {
+pub fn soak(root: &Path) -> Result<Vec<TestSuite>> {
     let mut lanes = long(root)?;
     lanes.extend(short().into_iter().filter(|lane| SEEDED_SHORT_LANES.contains(&&*lane.name)));
     Ok(lanes)
 }
 
 /// Rust tests that start real processes.
-fn system_tests() -> Vec<Lane> {
+fn system_tests() -> Vec<TestSuite> {
     vec![
-        Lane::tests("postgres", 2.5, "--test clients postgres::life").env(MINUTES, 1),
-        Lane::tests("mariadb", 2.5, "--test clients mysql::life").env(MINUTES, 1),
-        Lane::tests("mirror-maker", 8.0, "--test clients mirror::comparison -- --ignored")
+        TestSuite::tests("postgres", 2.5, "--test clients postgres::life").env(MINUTES, 1),
+        TestSuite::tests("mariadb", 2.5, "--test clients mysql::life").env(MINUTES, 1),
+        TestSuite::tests("mirror-maker", 8.0, "--test clients mirror::comparison -- --ignored")
             .env(ROUNDS, 1),
-        Lane::tests("tiered", 4.0, "--test system tiered::outage -- --ignored")
+        TestSuite::tests("tiered", 4.0, "--test system tiered::outage -- --ignored")
             .env("OTTLA_TEST_OUTAGE_SECONDS", 90),
-        Lane::tests("faults", 4.0, "--test system faults::faults_of_one_node").env(MINUTES, 3),
-        Lane::tests("cluster-shapes", 4.0, "--test system faults::shapes")
+        TestSuite::tests("faults", 4.0, "--test system faults::faults_of_one_node").env(MINUTES, 3),
+        TestSuite::tests("cluster-shapes", 4.0, "--test system faults::shapes")
             .env("OTTLA_TEST_SEEDS", 12),
-        Lane::tests("generated-sql", 3.0, "--test system sql_queries::generated").env(ROUNDS, 200),
-        Lane::tests("storage-combinations", 3.0, "--test system diskless::combinations")
+        TestSuite::tests("generated-sql", 3.0, "--test system sql_queries::generated")
+            .env(ROUNDS, 200),
+        TestSuite::tests("storage-combinations", 3.0, "--test system diskless::combinations")
             .env("OTTLA_TEST_STEPS", 30),
-        Lane::tests("crash-seeds", 2.0, "--test system -- crash:: damage::"),
-        Lane::tests("request-seeds", 1.0, "--test system -- hostile:: mutations::"),
+        TestSuite::tests("crash-seeds", 2.0, "--test system -- crash:: damage::"),
+        TestSuite::tests("request-seeds", 1.0, "--test system -- hostile:: mutations::"),
     ]
 }
 
 /// Simulations and property tests, with more seeds than `cargo xtask test` runs.
-fn simulations() -> Vec<Lane> {
+fn simulations() -> Vec<TestSuite> {
     let disk = |durability: &str| {
         let arguments = ["sim", "--seeds", "3000", "--durability", durability];
-        let lane = Lane::xtask(&format!("disk-seeds-{durability}"), 2.0, &arguments);
-        Lane { seed_input: SeedInput::FromOption, ..lane }
+        let lane = TestSuite::xtask(&format!("disk-seeds-{durability}"), 2.0, &arguments);
+        TestSuite { seed_input: SeedInput::FromOption, ..lane }
     };
-    let client = Lane::tests("client-seeds", 2.0, "--test simulation");
-    let client = Lane { seed_input: SeedInput::ClientRange, ..client }.with_seed(1000);
+    let client = TestSuite::tests("client-seeds", 2.0, "--test simulation");
+    let client = TestSuite { seed_input: SeedInput::ClientRange, ..client }.with_seed(1000);
     let properties = "--lib -- acl::tests batches:: assignor::tests::properties foreign_key_tests";
     let tables = "--lib -- tests::seeded tests::unchanged two_writers_that_are_killed";
     vec![
@@ -137,36 +138,44 @@ fn simulations() -> Vec<Lane> {
         disk("fsync"),
         // The share partition simulation has the same target name, so it runs in this suite too.
         client.env(ROUNDS, 300),
-        Lane::tests("parser-seeds", 3.0, "--test mutations").env(ROUNDS, 300),
-        Lane::tests("journal-seeds", 2.0, "--test stored").env(ROUNDS, 800),
-        Lane::tests("coordinator-seeds", 3.0, "--lib simulation::").env(ROUNDS, 1000),
-        Lane::tests("cluster-model-seeds", 2.0, "--lib quorum::model").env(ROUNDS, 60),
-        Lane::tests("raft-seeds", 1.5, "--test quorum").env(ROUNDS, 1500),
-        Lane::tests("remote-log-seeds", 1.5, "--test remote").env(ROUNDS, 1000),
-        Lane::tests("wire-seeds", 0.5, "--test messages --test records_properties"),
-        Lane::tests("property-seeds", 2.0, properties).env(ROUNDS, 1000),
-        Lane::tests("table-seeds", 2.0, tables).env(ROUNDS, 20),
-        Lane::tests("schema-seeds", 2.0, "--lib --test inference -- leaves:: every_leaf")
+        TestSuite::tests("parser-seeds", 3.0, "--test mutations").env(ROUNDS, 300),
+        TestSuite::tests("journal-seeds", 2.0, "--test stored").env(ROUNDS, 800),
+        TestSuite::tests("coordinator-seeds", 3.0, "--lib simulation::").env(ROUNDS, 1000),
+        TestSuite::tests("cluster-model-seeds", 2.0, "--lib quorum::model").env(ROUNDS, 60),
+        TestSuite::tests("raft-seeds", 1.5, "--test quorum").env(ROUNDS, 1500),
+        TestSuite::tests("remote-log-seeds", 1.5, "--test remote").env(ROUNDS, 1000),
+        TestSuite::tests("wire-seeds", 0.5, "--test messages --test records_properties"),
+        TestSuite::tests("property-seeds", 2.0, properties).env(ROUNDS, 1000),
+        TestSuite::tests("table-seeds", 2.0, tables).env(ROUNDS, 20),
+        TestSuite::tests("schema-seeds", 2.0, "--lib --test inference -- leaves:: every_leaf")
             .env(ROUNDS, 600),
     ]
 }
 
 /// Returns a crash test in which `program` copies records exactly once while the node is killed, at
 /// the given `transaction.version`.
-fn drill(program: &str, version: &str) -> Lane {
+fn drill(program: &str, version: &str) -> TestSuite {
     let name = format!("drill-{program}-{version}");
-    Lane::new(&name, 1.5, &["drill", "--minutes", "1", "--only", program, "--versions", version])
+    TestSuite::new(
+        &name,
+        1.5,
+        &["drill", "--minutes", "1", "--only", program, "--versions", version],
+    )
 }
 
 /// Returns a suite that runs one round of change data capture events for one database and
 /// converter.
-fn change_data(test: &str) -> Lane {
-    Lane::new(&format!("change-data-{test}"), 4.0, &["conformance", "change-data", "--only", test])
+fn change_data(test: &str) -> TestSuite {
+    TestSuite::new(
+        &format!("change-data-{test}"),
+        4.0,
+        &["conformance", "change-data", "--only", test],
+    )
 }
 
 /// Returns one suite for each Apache Kafka test class listed in `file`. Slow classes are split into
 /// several suites.
-fn kafka_tests(root: &Path, suite: &str, file: &str) -> Result<Vec<Lane>> {
+fn kafka_tests(root: &Path, suite: &str, file: &str) -> Result<Vec<TestSuite>> {
     let path = root.join("tests/conformance/kafka-tests").join(file);
     let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
     let list = text.split("CLASSES = List.of(").nth(1).and_then(|rest| rest.split(");").next());
@@ -180,7 +189,7 @@ fn kafka_tests(root: &Path, suite: &str, file: &str) -> Result<Vec<Lane>> {
                 1 => (format!("{suite}-{class}"), format!("{class}.")),
                 _ => (format!("{suite}-{class}-{part}"), format!("{class}.@{part}/{parts}")),
             };
-            lanes.push(Lane::new(&name, minutes, &["conformance", suite, "--only", &only]));
+            lanes.push(TestSuite::new(&name, minutes, &["conformance", suite, "--only", &only]));
         }
     }
     ensure!(!lanes.is_empty(), "{} lists no classes", path.display());
@@ -197,7 +206,7 @@ mod tests {
     fn lane_names_are_unique() {
         let long = long(tooling::root()).expect("the list of Kafka's tests");
         assert!(long.len() > 50, "{}", long.len());
-        let lanes: Vec<Lane> = short().into_iter().chain(long).collect();
+        let lanes: Vec<TestSuite> = short().into_iter().chain(long).collect();
         let names: BTreeSet<&str> = lanes.iter().map(|lane| lane.name.as_str()).collect();
         assert_eq!(names.len(), lanes.len());
     }

@@ -10,7 +10,7 @@ use std::time::Instant;
 use anyhow::{Context as _, Result};
 use tooling::{Entry, Report, closing_line, linted, log_folder, target_folder};
 
-use super::lane::{Lane, Program};
+use super::lane::{Program, TestSuite};
 use crate::test::SKIP_MARKER;
 
 /// Maximum number of log lines printed for a failed suite. The file keeps the full log.
@@ -27,7 +27,7 @@ pub struct Programs {
 pub fn side_by_side(
     root: &Path,
     programs: &Programs,
-    mut lanes: Vec<Lane>,
+    mut lanes: Vec<TestSuite>,
     jobs: usize,
     report: &mut Report,
 ) -> Result<()> {
@@ -57,7 +57,7 @@ pub fn side_by_side(
 
 /// Runs one suite with its output redirected to `path`, and prints the end of that file if the
 /// suite fails.
-pub fn run(root: &Path, programs: &Programs, lane: &Lane, path: &Path) -> Result<Entry> {
+pub fn run(root: &Path, programs: &Programs, lane: &TestSuite, path: &Path) -> Result<Entry> {
     let begun = Instant::now();
     fs::create_dir_all(log_folder(root))?;
     let log = File::create(path).with_context(|| path.display().to_string())?;

@@ -44,22 +44,22 @@ pub fn run(built: &Built<'_>, installs: bool, earlier: Option<&Path>) -> Result<
         }
     };
     if installs {
-        note("checksums", of_checksums(built));
-        note("tar", of_archive(machine(1)?, built));
-        note("image", of_image(machine(2)?, built));
+        note("checksums", test_checksums(built));
+        note("tar", test_archive(machine(1)?, built));
+        note("image", test_image(machine(2)?, built));
         let debian = machine(3)?;
         let root = debian.root.clone();
-        note("deb", dpkg::of_package(debian, built.debian));
-        note("unit", dpkg::of_unit(&root));
+        note("deb", dpkg::test_package(debian, built.debian));
+        note("unit", dpkg::test_unit(&root));
     }
     if let Some(earlier) = earlier {
-        note("upgrade", dpkg::of_upgrade(machine(4)?, earlier, built.debian));
+        note("upgrade", dpkg::test_upgrade(machine(4)?, earlier, built.debian));
     }
     fs::remove_dir_all(&scratch)?;
     outcome.close("packages do not work")
 }
 
-fn of_checksums(built: &Built<'_>) -> Result<()> {
+fn test_checksums(built: &Built<'_>) -> Result<()> {
     let mut check = Command::new("sha256sum");
     let checked = stdout_of(check.args(["--check", CHECKSUMS]).current_dir(&built.package.folder))?;
     let files = fs::read_dir(&built.package.folder)?.count();
@@ -85,7 +85,7 @@ fn has_files(folder: &Path, files: &[&str]) -> Result<()> {
 }
 
 /// Tests the tarball, starting the node through a launcher from a different directory.
-fn of_archive(mut machine: Machine, built: &Built<'_>) -> Result<()> {
+fn test_archive(mut machine: Machine, built: &Built<'_>) -> Result<()> {
     let folder = unpack(built.archive, &machine.root)?;
     let settings = folder.join("config/server.properties");
     machine.adapt_file(&settings)?;
@@ -97,7 +97,7 @@ fn of_archive(mut machine: Machine, built: &Built<'_>) -> Result<()> {
 }
 
 /// Tests the image by following the Containerfile's instructions, without a container runtime.
-fn of_image(mut machine: Machine, built: &Built<'_>) -> Result<()> {
+fn test_image(mut machine: Machine, built: &Built<'_>) -> Result<()> {
     let folder = &built.package.folder;
     let file = machine.adapt(&fs::read_to_string(folder.join("Containerfile"))?);
     let file = file.replace("$(uname -m)", &stdout_of(Command::new("uname").arg("-m"))?);

@@ -1,18 +1,18 @@
 //! Chooses the next test suite. This module does not read clocks or files.
 
 use super::history::History;
-use crate::clients::lane::Lane;
+use crate::clients::lane::TestSuite;
 
 /// The suites and the time limit of a soak test.
 pub struct Schedule {
-    lanes: Vec<Lane>,
+    lanes: Vec<TestSuite>,
     history: History,
     limit_minutes: f64,
     has_started: bool,
 }
 
 impl Schedule {
-    pub fn new(lanes: Vec<Lane>, history: History, limit_minutes: f64) -> Schedule {
+    pub fn new(lanes: Vec<TestSuite>, history: History, limit_minutes: f64) -> Schedule {
         Schedule { lanes, history, limit_minutes, has_started: false }
     }
 
@@ -20,9 +20,9 @@ impl Schedule {
     ///
     /// The first suite does not have to fit. Otherwise short soak tests would never run the longest
     /// suites.
-    pub fn start_next(&mut self, elapsed_minutes: f64) -> Option<Lane> {
+    pub fn start_next(&mut self, elapsed_minutes: f64) -> Option<TestSuite> {
         let fits =
-            |lane: &Lane| elapsed_minutes + self.expected_minutes(lane) <= self.limit_minutes;
+            |lane: &TestSuite| elapsed_minutes + self.expected_minutes(lane) <= self.limit_minutes;
         let candidates = self.lanes.iter().filter(|lane| !self.has_started || fits(lane));
         let lane = candidates.min_by_key(|lane| self.history.ended_at_ms(&lane.name))?.clone();
         self.has_started = true;
@@ -30,7 +30,7 @@ impl Schedule {
     }
 
     /// Returns the suite's last duration on this machine, or else its declared duration.
-    pub fn expected_minutes(&self, lane: &Lane) -> f64 {
+    pub fn expected_minutes(&self, lane: &TestSuite) -> f64 {
         self.history.minutes(&lane.name).unwrap_or(lane.minutes)
     }
 
@@ -62,7 +62,7 @@ mod tests {
     /// 1, 5 and 2 minutes. The clock is fixed at zero, before every entry in the history.
     fn simulate(history: History, limit_minutes: f64, failing: &str) -> String {
         let lanes = [("a", 1.0), ("b", 5.0), ("c", 2.0)];
-        let lanes = lanes.map(|(name, minutes)| Lane::new(name, minutes, &[]));
+        let lanes = lanes.map(|(name, minutes)| TestSuite::new(name, minutes, &[]));
         let mut schedule = Schedule::new(lanes.to_vec(), history, limit_minutes);
         let mut elapsed_minutes = 0.0;
         let mut order = String::new();

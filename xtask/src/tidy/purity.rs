@@ -25,7 +25,7 @@ const PURE: [&str; 20] = [
     "streams-core",
     "sql",
 ];
-const PROMISE: &str = "//! Pure.";
+const PURE_MARKER: &str = "//! Pure.";
 const IMPURE: [&str; 10] = [
     "std::fs",
     "std::net",
@@ -47,8 +47,12 @@ pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
         if file.name() == "Cargo.toml" {
             of_manifest(file, findings);
         }
-        if file.path == format!("crates/{name}/src/lib.rs") && !file.text.starts_with(PROMISE) {
-            findings.push(Finding::new("pure", &file.path, format!("must begin with `{PROMISE}`")));
+        if file.path == format!("crates/{name}/src/lib.rs") && !file.text.starts_with(PURE_MARKER) {
+            findings.push(Finding::new(
+                "pure",
+                &file.path,
+                format!("must begin with `{PURE_MARKER}`"),
+            ));
         }
         if file.is_rust() && file.path.contains("/src/") {
             of_source(file, findings);

@@ -11,7 +11,7 @@ const NOT_ANYWHERE: [&str; 3] =
     [concat!("/wo", "rk/"), concat!("/root", "/"), concat!("/tmp", "/brief")];
 
 /// Words that must not open a doc comment, which should start with a noun or a verb.
-const RIDDLES: [&str; 4] = ["What", "Who", "Whoever", "Those"];
+const FORBIDDEN_OPENERS: [&str; 4] = ["What", "Who", "Whoever", "Those"];
 
 pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     for file in &tree.files {
@@ -67,7 +67,7 @@ fn of_doc_comments(file: &File, findings: &mut Vec<Finding>) {
         let line = line.trim_start();
         let comment = ["///", "//!"].iter().find_map(|mark| line.strip_prefix(mark));
         let first = comment.and_then(|comment| comment.split_whitespace().next());
-        if !is_open && first.is_some_and(|word| RIDDLES.contains(&word)) {
+        if !is_open && first.is_some_and(|word| FORBIDDEN_OPENERS.contains(&word)) {
             let place = format!("{}:{}", file.path, number + 1);
             let detail = "a doc comment opens with a noun or a verb";
             findings.push(Finding::new("words", place, detail));

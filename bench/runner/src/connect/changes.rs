@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
 
 use super::mariadb::MariaDb;
-use super::{PATIENCE, worker};
+use super::{WAIT_TIMEOUT, worker};
 use crate::server::{Home, Process, Side, now_ns};
 use crate::streams::output;
 use crate::suite::{Figures, Suite};
@@ -147,7 +147,7 @@ impl Stage {
         wanted: u64,
         worker: &Process,
     ) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let written = self.records(tools, topic)?;
             if written >= wanted {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use tooling::free_port;
 
-use super::PATIENCE;
+use super::WAIT_TIMEOUT;
 use crate::server::Process;
 use crate::streams::output;
 use crate::tools::Tools;
@@ -48,7 +48,7 @@ impl MariaDb {
         server.arg("--socket").arg(&socket);
         let process = Process::spawn(&mut server, &folder, &format!("127.0.0.1:{port}"))?;
         let database = MariaDb { port, socket, process };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while database.run("DO 0").is_err() {
             database.process.resident_mb()?;
             ensure!(Instant::now() < deadline, "MariaDB never answered");

@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use tooling::free_port;
 
-use super::{LOOK_AGAIN, PATIENCE};
+use super::{LOOK_AGAIN, WAIT_TIMEOUT};
 use crate::server::{Process, Side};
 use crate::tools::Tools;
 
 /// Request timeout.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(90);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Starts a worker that keeps its files in `folder`, and waits until it is healthy.
 pub fn start(
@@ -45,7 +45,7 @@ pub fn start(
         }
     };
     let worker = Process::spawn(command.arg(file).args(connectors), folder, &address)?;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while request(&worker, "GET /health", "").is_err() {
         worker.resident_mb()?;
         ensure!(Instant::now() < deadline, "the worker never became healthy");
@@ -58,7 +58,7 @@ pub fn start(
 pub fn request(worker: &Process, request: &str, json: &str) -> Result<()> {
     let address = worker.bootstrap();
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(ANSWER_PATIENCE))?;
+    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
     let whole = format!(
         "{request} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\
          Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{json}",

@@ -20,7 +20,7 @@ pub(crate) struct Changes {
     api: ApiKey,
     events: Vec<Event>,
     /// Number of successful changes that did not fit in `events`.
-    untold: usize,
+    omitted_changes: usize,
 }
 
 impl Changes {
@@ -99,8 +99,8 @@ impl Changes {
     }
 
     pub(super) fn into_events(mut self) -> Vec<Event> {
-        if self.untold > 0 {
-            let words = format!("{} more changes in the same request", self.untold);
+        if self.omitted_changes > 0 {
+            let words = format!("{} more changes in the same request", self.omitted_changes);
             let event = self.event(ResourceType::Cluster, CLUSTER_NAME, &words);
             self.events.push(event);
         }
@@ -108,7 +108,7 @@ impl Changes {
     }
 
     fn new(api: ApiKey) -> Self {
-        Self { api, events: Vec::new(), untold: 0 }
+        Self { api, events: Vec::new(), omitted_changes: 0 }
     }
 
     fn add_topics(&mut self, asked: &Asked, response: &ResponseBody) {
@@ -305,7 +305,7 @@ impl Changes {
             _ => None,
         };
         if self.events.len() == CHANGES_MAX {
-            self.untold += usize::from(error_code == 0);
+            self.omitted_changes += usize::from(error_code == 0);
             return;
         }
         let kind = if error_code == 0 { EventKind::Change } else { EventKind::Refusal };

@@ -62,7 +62,7 @@ async fn alter_all(
             other => return Some(other),
         }
     }
-    response.responses = in_place(response.responses, refused);
+    response.responses = merge_at_indexes(response.responses, refused);
     Some(ResponseBody::AlterConfigs(response))
 }
 
@@ -85,7 +85,7 @@ async fn alter_incrementally(
         }
     }
     let own = log_levels::alter(broker, context, &mut request);
-    let unfollowed = own_values::take_refused(broker, context, &mut request);
+    let locally_rejected = own_values::take_refused(broker, context, &mut request);
     let mut response = Box::<IncrementalAlterConfigsResponse>::default();
     if !request.resources.is_empty() {
         let rest = RequestBody::IncrementalAlterConfigs(request);
@@ -96,8 +96,8 @@ async fn alter_incrementally(
     }
     // Each index refers to the request as it was when that resource was removed, so merge in
     // reverse order of removal.
-    let others = in_place(response.responses, unfollowed);
-    response.responses = in_place(in_place(others, own), refused);
+    let others = merge_at_indexes(response.responses, locally_rejected);
+    response.responses = merge_at_indexes(merge_at_indexes(others, own), refused);
     Some(ResponseBody::IncrementalAlterConfigs(response))
 }
 
@@ -128,12 +128,15 @@ async fn alter_quotas(
             other => return Some(other),
         }
     }
-    response.entries = in_place(response.entries, refused);
+    response.entries = merge_at_indexes(response.entries, refused);
     Some(ResponseBody::AlterClientQuotas(response))
 }
 
 /// Inserts each result in `placed` into `others` at its index. The indexes must be ascending.
-pub(crate) fn in_place<Answer>(others: Vec<Answer>, placed: Vec<(usize, Answer)>) -> Vec<Answer> {
+pub(crate) fn merge_at_indexes<Answer>(
+    others: Vec<Answer>,
+    placed: Vec<(usize, Answer)>,
+) -> Vec<Answer> {
     let mut answers = Vec::with_capacity(others.len() + placed.len());
     let mut others = others.into_iter();
     for (at, answer) in placed {
@@ -159,15 +162,15 @@ async fn ask(
 
 #[cfg(test)]
 mod tests {
-    use super::in_place;
+    use super::merge_at_indexes;
 
     #[test]
     fn answers_are_merged_in_the_order_of_the_request() {
         assert_eq!(
-            in_place(vec!['b', 'd'], vec![(0, 'a'), (2, 'c'), (4, 'e')]),
+            merge_at_indexes(vec!['b', 'd'], vec![(0, 'a'), (2, 'c'), (4, 'e')]),
             ['a', 'b', 'c', 'd', 'e']
         );
-        assert_eq!(in_place(vec!['a'], vec![(7, 'b')]), ['a', 'b']);
-        assert_eq!(in_place(vec!['a', 'b'], Vec::new()), ['a', 'b']);
+        assert_eq!(merge_at_indexes(vec!['a'], vec![(7, 'b')]), ['a', 'b']);
+        assert_eq!(merge_at_indexes(vec!['a', 'b'], Vec::new()), ['a', 'b']);
     }
 }

@@ -43,7 +43,7 @@ const CLUSTER_METADATA: &str = "__cluster_metadata";
 /// Returns true if a request's timeout has already expired on arrival. This never applies to
 /// requests without a timeout, or to requests that leave the controller nothing to do and so get an
 /// immediate response.
-pub(crate) fn has_no_time(request: &RequestBody) -> bool {
+pub(crate) fn is_expired_on_arrival(request: &RequestBody) -> bool {
     let (timeout_ms, has_work) = match request {
         RequestBody::CreateTopics(request) => {
             let names = request.topics.iter().map(|topic| &topic.name);
@@ -357,7 +357,7 @@ mod tests {
                 ..DeleteTopicsRequest::default()
             };
             let request = RequestBody::from(request);
-            assert_eq!(has_no_time(&request), expected, "{timeout_ms}");
+            assert_eq!(is_expired_on_arrival(&request), expected, "{timeout_ms}");
             let Some(ResponseBody::DeleteTopics(response)) =
                 refuse(&request, 6, ErrorCode::RequestTimedOut)
             else {
@@ -390,7 +390,7 @@ mod tests {
         for (topics, expected) in cases {
             let request = DeleteTopicsRequest { topics, ..DeleteTopicsRequest::default() };
             let text = format!("{request:?}");
-            assert_eq!(has_no_time(&RequestBody::from(request)), expected, "{text}");
+            assert_eq!(is_expired_on_arrival(&RequestBody::from(request)), expected, "{text}");
         }
     }
 

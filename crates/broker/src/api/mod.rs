@@ -27,7 +27,7 @@ mod documentation_tests;
 #[cfg(test)]
 mod lookup_tests;
 
-pub(crate) use forwarded::in_place;
-pub(crate) use forwarded_errors::{has_no_time, refuse};
+pub(crate) use forwarded::merge_at_indexes;
+pub(crate) use forwarded_errors::{is_expired_on_arrival, refuse};
 pub use node_errors::node_error;
 pub(crate) use served::{FORWARDED, SERVED, SERVED_BY_CONTROLLER, is_served};

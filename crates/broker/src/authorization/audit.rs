@@ -22,7 +22,7 @@ use crate::activity::Activity;
 const TARGET: &str = "ottla_audit";
 
 /// Minimum interval between two lines for the same denial.
-const REPEAT_PAUSE: Duration = Duration::from_secs(1);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Number of recent denials tracked to detect repeats.
 const SLOTS: usize = 256;
@@ -94,7 +94,7 @@ impl AuditLog {
         let slot = &mut latest[(refusal % SLOTS as u64) as usize];
         let known = slot.as_mut().filter(|known| known.refusal == refusal);
         let withheld = match known {
-            Some(known) if now.saturating_duration_since(known.at) < REPEAT_PAUSE => {
+            Some(known) if now.saturating_duration_since(known.at) < REPEAT_INTERVAL => {
                 known.withheld += 1;
                 return None;
             }

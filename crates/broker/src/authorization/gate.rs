@@ -20,8 +20,8 @@ use super::gate_operations::needed_on_cluster;
 use super::gate_parts::take_refused;
 use super::permissions::{Action, Client, Permissions};
 use crate::api::cluster::described_acls;
-use crate::api::{has_no_time, refuse};
-use crate::forward::{ControllerAnswer, ControllerChannel, Requester};
+use crate::api::{is_expired_on_arrival, refuse};
+use crate::forward::{ControllerChannel, ControllerFuture, Requester};
 
 /// Returns the committed metadata, or `None` until this node has caught up.
 pub type CommittedMetadata = Box<dyn Fn() -> Option<Arc<MetadataImage>> + Send + Sync>;
@@ -70,7 +70,7 @@ impl Gate {
         if requester.is_node || !self.permissions.are_checked() {
             return None;
         }
-        self.take_over_metadata();
+        self.refresh_acls();
         let operation = needed_on_cluster(request.api_key())?;
         let sender = self.sender(request.api_key(), requester);
         if sender.is_allowed(operation, ResourceType::Cluster, CLUSTER_NAME) {
@@ -98,7 +98,7 @@ impl Gate {
         self.permissions.refusals()
     }
 
-    fn take_over_metadata(&self) {
+    fn refresh_acls(&self) {
         let _turn = self.publishing.lock();
         if let Some(image) = (self.metadata)() {
             self.permissions.publish(&image.security);
@@ -132,8 +132,8 @@ impl Gate {
         request: RequestBody,
         version: i16,
         requester: Requester<'_>,
-    ) -> ControllerAnswer<'_> {
-        if has_no_time(&request) {
+    ) -> ControllerFuture<'_> {
+        if is_expired_on_arrival(&request) {
             let code = ErrorCode::RequestTimedOut;
             return Box::pin(ready(refuse(&request, version, code).ok_or(code)));
         }
@@ -153,11 +153,11 @@ impl ControllerChannel for Gate {
         mut request: RequestBody,
         version: i16,
         requester: Requester<'_>,
-    ) -> ControllerAnswer<'_> {
+    ) -> ControllerFuture<'_> {
         if requester.is_node {
             return self.controller.ask(request, version, requester);
         }
-        let answer = |response| -> ControllerAnswer<'_> { Box::pin(ready(response)) };
+        let answer = |response| -> ControllerFuture<'_> { Box::pin(ready(response)) };
         if let Some(refusal) = self.refusal(&request, version, requester) {
             return answer(Ok(refusal));
         }

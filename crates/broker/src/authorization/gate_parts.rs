@@ -21,7 +21,7 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::gate::Sender;
-use crate::api::in_place;
+use crate::api::merge_at_indexes;
 
 /// The name of the metadata log, which the controller refuses to create.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
@@ -82,13 +82,15 @@ impl Refusals {
                 response.results.extend(refused);
             }
             (Self::AlterConfigs(refused), ResponseBody::AlterConfigs(response)) => {
-                response.responses = in_place(std::mem::take(&mut response.responses), refused);
+                response.responses =
+                    merge_at_indexes(std::mem::take(&mut response.responses), refused);
             }
             (
                 Self::IncrementalAlterConfigs(refused),
                 ResponseBody::IncrementalAlterConfigs(response),
             ) => {
-                response.responses = in_place(std::mem::take(&mut response.responses), refused);
+                response.responses =
+                    merge_at_indexes(std::mem::take(&mut response.responses), refused);
             }
             _ => {}
         }

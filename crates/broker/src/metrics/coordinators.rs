@@ -18,15 +18,15 @@ const GROUP_STATES: [(&str, &[&str]); 4] = [
 /// Writes the group counts, the operation counts and each group's lag.
 pub(crate) fn groups(
     metrics: &mut Families<'_>,
-    looks: &[Look],
+    snapshots: &[Look],
     partitions: &ReplicaManager,
 ) -> fmt::Result {
-    counts(metrics, looks)?;
-    work(metrics, looks)?;
-    lag(metrics, looks, partitions)
+    counts(metrics, snapshots)?;
+    work(metrics, snapshots)?;
+    lag(metrics, snapshots, partitions)
 }
 
-fn counts(metrics: &mut Families<'_>, looks: &[Look]) -> fmt::Result {
+fn counts(metrics: &mut Families<'_>, snapshots: &[Look]) -> fmt::Result {
     const PREFIX: &str = "kafka_coordinator_group_groupmetadatamanager_";
     const METRICS: &str = "kafka_server_group_coordinator_metrics_";
     let mut states: BTreeMap<&str, usize> =
@@ -38,7 +38,7 @@ fn counts(metrics: &mut Families<'_>, looks: &[Look]) -> fmt::Result {
         .into_iter()
         .map(|(name, states)| (name, states.iter().map(|state| (state.to_string(), 0)).collect()))
         .collect();
-    for (state, count) in looks.iter().flat_map(|look| &look.groups) {
+    for (state, count) in snapshots.iter().flat_map(|snapshot| &snapshot.groups) {
         let group_type = state.group_type();
         if matches!(group_type, "classic" | "consumer") {
             *states.entry(state.name()).or_default() += count;
@@ -65,40 +65,40 @@ fn counts(metrics: &mut Families<'_>, looks: &[Look]) -> fmt::Result {
         let states = types[group_type].iter().map(|(state, count)| ([("state", &**state)], *count));
         metrics.gauges(&format!("{METRICS}{group_type}_group_count"), help, states)?;
     }
-    let offsets: usize = looks.iter().map(|look| look.offsets.len()).sum();
+    let offsets: usize = snapshots.iter().map(|snapshot| snapshot.offsets.len()).sum();
     metrics.gauge(&format!("{PREFIX}numoffsets"), "Committed offsets", offsets)
 }
 
 /// Writes the operation counters. Kafka also exposes rates, which can be derived from these.
-fn work(metrics: &mut Families<'_>, looks: &[Look]) -> fmt::Result {
-    let sum = |count: fn(&Look) -> u64| looks.iter().map(count).sum::<u64>();
+fn work(metrics: &mut Families<'_>, snapshots: &[Look]) -> fmt::Result {
+    let sum = |count: fn(&Look) -> u64| snapshots.iter().map(count).sum::<u64>();
     for (name, help, count) in [
-        ("offset_commit", "Offsets committed", sum(|look| look.work.offset_commits)),
-        ("offset_expiration", "Offsets expired", sum(|look| look.work.offset_expirations)),
+        ("offset_commit", "Offsets committed", sum(|snapshot| snapshot.work.offset_commits)),
+        ("offset_expiration", "Offsets expired", sum(|snapshot| snapshot.work.offset_expirations)),
         (
             "offset_deletion",
             "Offsets deleted by an administrator",
-            sum(|look| look.work.offset_deletions),
+            sum(|snapshot| snapshot.work.offset_deletions),
         ),
         (
             "group_completed_rebalance",
             "Completed rebalances of classic groups",
-            sum(|look| look.work.classic_rebalances),
+            sum(|snapshot| snapshot.work.classic_rebalances),
         ),
         (
             "consumer_group_rebalance",
             "Rebalances of consumer protocol groups",
-            sum(|look| look.work.consumer_rebalances),
+            sum(|snapshot| snapshot.work.consumer_rebalances),
         ),
         (
             "share_group_rebalance",
             "Rebalances of share groups",
-            sum(|look| look.work.share_rebalances),
+            sum(|snapshot| snapshot.work.share_rebalances),
         ),
         (
             "streams_group_rebalance",
             "Rebalances of streams groups",
-            sum(|look| look.work.streams_rebalances),
+            sum(|snapshot| snapshot.work.streams_rebalances),
         ),
     ] {
         let name = format!("kafka_server_group_coordinator_metrics_{name}");
@@ -107,8 +107,8 @@ fn work(metrics: &mut Families<'_>, looks: &[Look]) -> fmt::Result {
     Ok(())
 }
 
-fn lag(metrics: &mut Families<'_>, looks: &[Look], partitions: &ReplicaManager) -> fmt::Result {
-    let all = || looks.iter().flat_map(|look| &look.offsets);
+fn lag(metrics: &mut Families<'_>, snapshots: &[Look], partitions: &ReplicaManager) -> fmt::Result {
+    let all = || snapshots.iter().flat_map(|snapshot| &snapshot.offsets);
     let labels = |seen: &OffsetSnapshot| {
         let partition = ("partition", seen.partition.to_string());
         [("group", seen.group.clone()), ("topic", seen.topic.clone()), partition]
@@ -141,7 +141,7 @@ fn lag(metrics: &mut Families<'_>, looks: &[Look], partitions: &ReplicaManager) 
 /// Writes the number of transactional ids in each state.
 pub(crate) fn transactions(
     metrics: &mut Families<'_>,
-    looks: &[BTreeMap<ottla_transaction_coordinator::State, usize>],
+    snapshots: &[BTreeMap<ottla_transaction_coordinator::State, usize>],
 ) -> fmt::Result {
     let mut states: BTreeMap<ottla_transaction_coordinator::State, usize> =
         ottla_transaction_coordinator::State::ALL
@@ -149,7 +149,7 @@ pub(crate) fn transactions(
             .filter(|state| state.is_recorded())
             .map(|state| (state, 0))
             .collect();
-    for (state, count) in looks.iter().flatten() {
+    for (state, count) in snapshots.iter().flatten() {
         *states.entry(*state).or_default() += count;
     }
     let help = "Transactional ids by the state of their transaction";

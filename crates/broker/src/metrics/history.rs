@@ -23,7 +23,7 @@ const POINTS_MAX: usize = 26 * 60;
 /// Maximum number of notices of each kind in a report.
 const NOTES_MAX: usize = 50;
 /// The reported quantile of produce latency.
-const SLOW_SHARE: f64 = 0.99;
+const LATENCY_QUANTILE: f64 = 0.99;
 
 /// Returns the certificates that the node's listeners currently present.
 pub type CertificateSource = Box<dyn Fn() -> Vec<Certificate> + Send + Sync>;
@@ -105,7 +105,7 @@ impl Broker {
         let write_times = self.requests.total_times(ApiKey::Produce);
         let history = self.history.lock();
         let older = &history.marks[0];
-        let slow = write_times.quantile_since(&older.write_times, SLOW_SHARE);
+        let slow = write_times.quantile_since(&older.write_times, LATENCY_QUANTILE);
         Point {
             at_ms,
             rates: traffic.over(self.monotonic().saturating_sub(older.at)),

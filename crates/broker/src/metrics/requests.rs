@@ -265,7 +265,7 @@ impl RequestMetrics {
             // here.
             let throttled = &meter.phases[Phase::Throttle as usize];
             let count = meter.count.load(Ordering::Relaxed);
-            throttled.add_nothing(count.saturating_sub(throttled.count()));
+            throttled.add_zeros(count.saturating_sub(throttled.count()));
         }
         let counters: [(&str, &str, fn(&Meter) -> &AtomicU64); 3] = [
             ("kafka_network_requests", "Requests answered.", |meter| &meter.count),

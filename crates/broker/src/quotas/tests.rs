@@ -81,7 +81,7 @@ fn produce(acks: i16) -> ProduceRequest {
 }
 
 #[tokio::test]
-async fn producers_over_their_quota_are_told_and_muted() {
+async fn producers_over_their_quota_are_throttled_and_muted() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
     let connection = context(8).connection;

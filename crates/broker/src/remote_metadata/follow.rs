@@ -27,14 +27,14 @@ const CREATION_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long the topic may be missing or unreadable before a warning is logged, and the interval
 /// between warnings.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 const REMOTE_METADATA: JobKind = JobKind {
     name: "remote-metadata",
     summary: "The topic __remote_log_metadata cannot be created or read",
     hint: "Tiered topics cannot copy segments, and consumers of remote records may wait. Check that the topic's \
            partitions have leaders, and that the cluster has enough brokers for its replication factor.",
-    grace: PATIENCE,
+    grace: WARNING_INTERVAL,
 };
 
 /// Consumes the topic until the future is dropped.
@@ -92,7 +92,7 @@ pub(super) fn partition_count(topic: &TopicImage) -> i32 {
 
 /// Waits until the topic exists, creating it once any topic has tiered storage enabled.
 async fn created(broker: &Broker) -> Arc<TopicImage> {
-    let mut trouble = Trouble::default();
+    let mut streak = FailureStreak::default();
     let mut attempt_due = Instant::now();
     // Offset of the last metadata image that had no tiered topics.
     let mut untiered_at = None;
@@ -107,7 +107,7 @@ async fn created(broker: &Broker) -> Arc<TopicImage> {
                 broker.topics.create_missing(METADATA_TOPIC, Requester::BROKER).await;
                 attempt_due = Instant::now() + CREATION_PAUSE;
                 job.failed("", format_args!("{METADATA_TOPIC} could not be created"));
-                if trouble.has_lasted() {
+                if streak.has_lasted() {
                     tracing::warn!(
                         "cannot create {METADATA_TOPIC}, so no segment is copied to remote \
                          storage; hint: the cluster needs at least as many brokers as \
@@ -162,17 +162,17 @@ impl Follower {
         // reported it.
         let mut loading: Vec<(Led, Option<i64>)> =
             partitions.iter().map(|led| (*led, None)).collect();
-        let mut trouble = Trouble::default();
+        let mut streak = FailureStreak::default();
         let subject = subject(self.leader);
         loop {
             let noted = self.note_loaded(&mut loading).await;
             let Err(code) = self.fetch(&partitions).await.and(noted) else {
-                trouble = Trouble::default();
+                streak = FailureStreak::default();
                 self.job.succeeded(&subject);
                 continue;
             };
             self.job.failed(&subject, code.name());
-            if trouble.has_lasted() {
+            if streak.has_lasted() {
                 tracing::warn!(
                     leader = self.leader,
                     code = code.name(),
@@ -194,10 +194,10 @@ impl Follower {
                 Ok(Found::Batches(batches)) => {
                     self.progress.apply(led.index, batches).map_err(|_| ErrorCode::CorruptMessage)
                 }
-                Ok(Found::Diverged(position)) => self.go_on_at(*led, *from, position),
+                Ok(Found::Diverged(position)) => self.resume_at(*led, *from, position),
                 Err(ErrorCode::OffsetOutOfRange) => {
                     match leader.offset(*led, timestamp::EARLIEST).await {
-                        Ok(start) => self.go_on_at(*led, *from, Position::at(start)),
+                        Ok(start) => self.resume_at(*led, *from, Position::at(start)),
                         Err(code) => Err(code),
                     }
                 }
@@ -208,7 +208,7 @@ impl Follower {
         outcome
     }
 
-    fn go_on_at(&self, led: Led, from: Position, to: Position) -> Result<(), ErrorCode> {
+    fn resume_at(&self, led: Led, from: Position, to: Position) -> Result<(), ErrorCode> {
         if from == to {
             return Err(ErrorCode::OffsetOutOfRange);
         }
@@ -250,14 +250,14 @@ impl Follower {
 
 /// Tracks a run of consecutive failures.
 #[derive(Default)]
-struct Trouble {
+struct FailureStreak {
     since: Option<Instant>,
 }
 
-impl Trouble {
-    /// Records a failure. Returns true once per [`PATIENCE`] while the failures continue.
+impl FailureStreak {
+    /// Records a failure. Returns true once per [`WARNING_INTERVAL`] while the failures continue.
     fn has_lasted(&mut self) -> bool {
-        let has_lasted = self.since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE;
+        let has_lasted = self.since.get_or_insert_with(Instant::now).elapsed() >= WARNING_INTERVAL;
         if has_lasted {
             self.since = None;
         }

@@ -22,7 +22,7 @@ use super::progress::{Position, Positions, Progress, records_of};
 
 /// Minimum number of new events that triggers a periodic snapshot.
 const NEW_EVENTS_MIN: i64 = 100_000;
-const LOOK_INTERVAL: Duration = Duration::from_secs(60);
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const EVENTS_PER_BATCH: usize = 1_000;
 const FILE_BYTES_MAX: u64 = 16 << 30;
 
@@ -62,7 +62,7 @@ impl SnapshotFile {
     /// Rewrites the file whenever enough new events have arrived, until the future is dropped.
     pub async fn keep_current(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
             self.write_after(NEW_EVENTS_MIN).await;
         }
     }
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn catalogue_from_a_snapshot_goes_on_as_the_one_from_the_topic() {
+    async fn catalog_from_a_snapshot_behaves_like_one_from_the_topic() {
         use SegmentState::{CopyFinished, CopyStarted, DeleteFinished, DeleteStarted};
         let disk = Arc::new(MemoryDisk::new(1));
         let first = started(&disk, TOPIC_ID).await;

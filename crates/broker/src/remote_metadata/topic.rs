@@ -15,7 +15,7 @@ use super::leader::{Leader, Led};
 use super::progress::Progress;
 use crate::broker::Broker;
 use crate::forward::Requester;
-use crate::producer::{Parcel, Producer};
+use crate::producer::{OutgoingBatch, Producer};
 
 /// How long a request is retried, which is enough to cover a leader election. After that, the next
 /// tiering round tries again.
@@ -44,7 +44,7 @@ pub(super) struct MetadataTopic {
 }
 
 /// The metadata partition that holds the events of one tiered partition.
-struct Place {
+struct MetadataPartition {
     topic_id: Uuid,
     leader: i32,
     partition: Led,
@@ -60,8 +60,8 @@ impl MetadataLog for MetadataTopic {
     }
 
     async fn catch_up(&self, partition: &PartitionId) -> Result<(), MetadataError> {
-        let (place, end) = retried(|| self.end(partition)).await?;
-        self.progress.reached(place.topic_id, place.partition.index, end).await;
+        let (location, end) = retried(|| self.end(partition)).await?;
+        self.progress.reached(location.topic_id, location.partition.index, end).await;
         Ok(())
     }
 }
@@ -74,32 +74,36 @@ impl MetadataTopic {
 
     async fn send(&self, event: &Event, batch: &Bytes) -> Result<(), ErrorCode> {
         let broker = self.broker.upgrade().ok_or(ErrorCode::BrokerNotAvailable)?;
-        let place = place_of(&broker, &event.partition).await?;
+        let location = locate_partition(&broker, &event.partition).await?;
         let topic = METADATA_TOPIC.to_owned();
-        let partition = place.partition.index;
-        let parcel = Parcel { topic, partition, batch: batch.clone() };
-        self.producer.send(place.leader, parcel, broker.clock.now_ms()).await
+        let partition = location.partition.index;
+        let parcel = OutgoingBatch { topic, partition, batch: batch.clone() };
+        self.producer.send(location.leader, parcel, broker.clock.now_ms()).await
     }
 
     /// Returns a tiered partition's metadata partition and the offset after its last committed
     /// event.
-    async fn end(&self, partition: &PartitionId) -> Result<(Place, i64), ErrorCode> {
+    async fn end(&self, partition: &PartitionId) -> Result<(MetadataPartition, i64), ErrorCode> {
         let broker = self.broker.upgrade().ok_or(ErrorCode::BrokerNotAvailable)?;
-        let place = place_of(&broker, partition).await?;
-        let end =
-            Leader::new(&broker, place.leader).offset(place.partition, timestamp::LATEST).await?;
-        Ok((place, end))
+        let location = locate_partition(&broker, partition).await?;
+        let end = Leader::new(&broker, location.leader)
+            .offset(location.partition, timestamp::LATEST)
+            .await?;
+        Ok((location, end))
     }
 }
 
-async fn place_of(broker: &Broker, partition: &PartitionId) -> Result<Place, ErrorCode> {
+async fn locate_partition(
+    broker: &Broker,
+    partition: &PartitionId,
+) -> Result<MetadataPartition, ErrorCode> {
     broker.topics.create_missing(METADATA_TOPIC, Requester::BROKER).await;
     let image = broker.image();
     let topic = image.topics.by_name(METADATA_TOPIC).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let index = partition.metadata_partition(super::follow::partition_count(topic));
     let found = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let partition = Led { index, leader_epoch: found.leader_epoch };
-    Ok(Place { topic_id: topic.id, leader: found.leader, partition })
+    Ok(MetadataPartition { topic_id: topic.id, leader: found.leader, partition })
 }
 
 fn batch_of(event: &Event) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {

@@ -8,7 +8,7 @@ use ottla_wire::codec::{Chunk, Message, Writer};
 use ottla_wire::header::encode_response_header;
 
 use super::delayed_produce::DelayedProduce;
-use crate::api::records::produce_appended::ProduceAnswer;
+use crate::api::records::produce_appended::ProduceOutcome;
 
 /// One piece of a response.
 #[derive(Debug)]
@@ -58,11 +58,11 @@ impl Address {
         self.encode(&[], |writer| response.encode(writer, self.version))
     }
 
-    pub(super) fn produced(self, answer: ProduceAnswer) -> Outcome {
+    pub(super) fn produced(self, answer: ProduceOutcome) -> Outcome {
         match answer {
-            ProduceAnswer::Response(response) => self.reply(&response),
-            ProduceAnswer::Silent => Outcome::Silent,
-            ProduceAnswer::Close(reason) => Outcome::Close(reason),
+            ProduceOutcome::Response(response) => self.reply(&response),
+            ProduceOutcome::Silent => Outcome::Silent,
+            ProduceOutcome::Close(reason) => Outcome::Close(reason),
         }
     }
 

@@ -23,8 +23,8 @@ use super::context::{Connection, RequestContext};
 use super::delayed_produce::DelayedProduce;
 use super::reply::{Address, Answer, Outcome};
 use crate::activity::{Asked, Changes};
-use crate::api::records::fetch::FetchAnswer;
-use crate::api::records::share::ShareFetchAnswer;
+use crate::api::records::fetch::FetchOutput;
+use crate::api::records::share::ShareFetchOutput;
 use crate::api::response_limits::check_duplicates;
 use crate::api::{
     SERVED, SERVED_BY_CONTROLLER, access, cluster, configs, forwarded, groups, is_served, records,
@@ -101,13 +101,13 @@ impl Call<'_> {
                 self.address.produced(appended.answer(broker, &context.connection.listener))
             }
             ApiKey::Fetch => {
-                let FetchAnswer { response, slices } =
+                let FetchOutput { response, slices } =
                     records::fetch(broker, context, self.read(reader)?).await;
                 self.address.encode(&slices, |writer| response.encode(writer, context.version))
             }
             ApiKey::ShareFetch => {
                 let request = self.read(reader)?;
-                let ShareFetchAnswer { response, slices } =
+                let ShareFetchOutput { response, slices } =
                     Box::pin(records::share_fetch(broker, context, request)).await;
                 self.address.encode(&slices, |writer| response.encode(writer, context.version))
             }

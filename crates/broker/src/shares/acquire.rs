@@ -31,7 +31,7 @@ pub(super) struct Extent {
 /// One or more batches read from the log.
 pub(super) struct LogBatches {
     pub slice: FileSlice,
-    pub borders: Vec<LogBatch>,
+    pub offset_ranges: Vec<LogBatch>,
     pub places: Vec<SliceBatch>,
 }
 
@@ -53,7 +53,7 @@ pub(super) fn acquire(
         };
         let extent = Extent { bytes_max: fetch.bytes_max, records_max: fetch.records_max };
         let start_offset = records.start_offset();
-        let Some(LogBatches { slice, borders, places }) =
+        let Some(LogBatches { slice, offset_ranges, places }) =
             read_batches(leader, records, fetch_offset, isolation, extent)?
         else {
             if records.start_offset() > start_offset {
@@ -61,14 +61,14 @@ pub(super) fn acquire(
             }
             return Ok(None);
         };
-        let wish = Acquisition {
+        let acquisition = Acquisition {
             member: Arc::clone(&fetch.member_id),
             fetch_offset,
             records_max: fetch.records_max,
             range_records: fetch.range_records,
             is_exact: fetch.is_exact,
         };
-        let ranges = records.acquire(&wish, &borders, now);
+        let ranges = records.acquire(&acquisition, &offset_ranges, now);
         if let (Some(first), Some(last)) = (ranges.first(), ranges.last()) {
             let begin = places.partition_point(|at| at.header.last_offset() < first.first_offset);
             let end = places.partition_point(|at| at.header.base_offset <= last.last_offset);
@@ -101,8 +101,8 @@ pub(super) fn read_batches(
     records.log_starts_at(found.offsets.log_start);
     let Some(slice) = found.slice.filter(|slice| !slice.is_empty()) else { return Ok(None) };
     let aborted = found.aborted_transactions.unwrap_or_default();
-    let (borders, places) = batches(&slice, offset, extent.records_max, aborted)?;
-    Ok((!borders.is_empty()).then_some(LogBatches { slice, borders, places }))
+    let (offset_ranges, places) = batches(&slice, offset, extent.records_max, aborted)?;
+    Ok((!offset_ranges.is_empty()).then_some(LogBatches { slice, offset_ranges, places }))
 }
 
 /// Reads the log starting at `fetch_offset`. The result is empty while a remote read is pending.
@@ -138,7 +138,7 @@ fn batches(
     aborted: Vec<AbortedTransaction>,
 ) -> Result<(Vec<LogBatch>, Vec<SliceBatch>), ErrorCode> {
     let mut transactions = Transactions::new(aborted);
-    let mut borders = Vec::new();
+    let mut offset_ranges = Vec::new();
     let mut places = Vec::new();
     let mut found = 0;
     for batch in slice.batches().take(BATCHES_MAX) {
@@ -149,7 +149,7 @@ fn batches(
         if last_offset < fetch_offset {
             continue;
         }
-        borders.push(LogBatch { first_offset, last_offset, has_records });
+        offset_ranges.push(LogBatch { first_offset, last_offset, has_records });
         places.push(batch);
         if has_records {
             found += last_offset - first_offset.max(fetch_offset) + 1;
@@ -159,7 +159,7 @@ fn batches(
             break;
         }
     }
-    Ok((borders, places))
+    Ok((offset_ranges, places))
 }
 
 /// Tracks which aborted transactions are open while batches are scanned in offset order.

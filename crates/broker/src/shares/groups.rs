@@ -16,7 +16,7 @@ use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
 use super::keeper::Keeper;
-use super::leader::{LeaderParts, LeftPauses, SessionEnd, ShareLeader};
+use super::leader::{LeaderParts, SavedBackoffs, SessionEnd, ShareLeader};
 use super::sessions::{Member, OpenedSession, PartitionId, SessionRequest, Sessions};
 use super::terms::{Term, Terms};
 use crate::broker::Broker;
@@ -46,7 +46,7 @@ struct Registry {
     groups: HashMap<Arc<str>, Group>,
     /// Retry backoffs of groups that have no members. A record that crashed the only member must
     /// not be redelivered immediately.
-    pauses: HashMap<(Arc<str>, PartitionId), LeftPauses>,
+    pauses: HashMap<(Arc<str>, PartitionId), SavedBackoffs>,
 }
 
 #[derive(Debug, Default)]
@@ -196,7 +196,7 @@ impl ShareGroups {
     }
 
     /// Takes the retry backoffs left by an earlier instance of the share partition on this broker.
-    pub(super) fn take_pauses(&self, leader: &ShareLeader) -> Option<LeftPauses> {
+    pub(super) fn take_pauses(&self, leader: &ShareLeader) -> Option<SavedBackoffs> {
         self.registry.lock().pauses.remove(&(Arc::clone(leader.group_id()), leader.id()))
     }
 }

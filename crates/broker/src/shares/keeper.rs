@@ -92,7 +92,7 @@ impl Keeper {
                 Work::Ended => return,
                 Work::Write { state_epoch, write } => {
                     let written =
-                        beside_locks(leader, self.store().write(state_epoch, &write)).await;
+                        while_expiring_locks(leader, self.store().write(state_epoch, &write)).await;
                     leader.written(write.number, written.map_err(error_for_members));
                     if written == Err(ErrorCode::InvalidRequest) {
                         // The state was deleted. A retry could write to a new group with the same
@@ -102,7 +102,7 @@ impl Keeper {
                     }
                     self.after_request(&writes, written).await;
                 }
-                Work::Check => match beside_locks(leader, self.store().read()).await {
+                Work::Check => match while_expiring_locks(leader, self.store().read()).await {
                     Err(ErrorCode::InvalidRequest) => leader.end(ErrorCode::NotLeaderOrFollower),
                     read => {
                         let checked = read.map(|state| leader.check(&state));
@@ -126,7 +126,7 @@ impl Keeper {
             Err(ErrorCode::CoordinatorNotAvailable | ErrorCode::UnknownServerError)
                 if self.groups.has_members(self.leader.group_id()) =>
             {
-                beside_locks(&self.leader, sleep(RETRY)).await;
+                while_expiring_locks(&self.leader, sleep(RETRY)).await;
             }
             Err(fatal) => self.leader.end(fatal),
         }
@@ -139,13 +139,13 @@ impl Keeper {
 }
 
 /// Awaits a future while continuing to expire locks on time.
-async fn beside_locks<Outcome>(
+async fn while_expiring_locks<Outcome>(
     leader: &ShareLeader,
     waited_for: impl Future<Output = Outcome>,
 ) -> Outcome {
     let mut waited_for = std::pin::pin!(waited_for);
     loop {
-        let until = leader.end_locks();
+        let until = leader.expire_locks();
         tokio::select! {
             biased;
             outcome = &mut waited_for => return outcome,

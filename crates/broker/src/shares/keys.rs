@@ -24,21 +24,21 @@ pub(super) fn read_keys(
     let Some(wanted) = records.wanted_keys() else { return Ok(false) };
     let records_max = i64::try_from(wanted.count_max / 2).unwrap_or(i64::MAX);
     let extent = Extent { bytes_max: READ_BYTES_MAX, records_max };
-    let Some(LogBatches { slice, borders, places }) =
+    let Some(LogBatches { slice, offset_ranges, places }) =
         read_batches(leader, records, wanted.first_offset, isolation, extent)?
     else {
         return Ok(records.start_offset() > wanted.first_offset);
     };
     let mut keys = Vec::new();
     let mut end = wanted.first_offset;
-    for (batch, place) in borders.iter().zip(&places) {
+    for (batch, location) in offset_ranges.iter().zip(&places) {
         end = batch.last_offset + 1;
         if !batch.has_records {
             continue;
         }
         let first_offset = batch.first_offset.max(wanted.first_offset);
         let rest = WantedKeys { first_offset, count_max: wanted.count_max - keys.len() };
-        let (found, error) = batch_keys(unpack(&slice, place)?, rest, end);
+        let (found, error) = batch_keys(unpack(&slice, location)?, rest, end);
         keys.extend(found);
         if let Some(error) = error {
             let topic = leader.partition().topic();

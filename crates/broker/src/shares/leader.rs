@@ -97,13 +97,13 @@ struct Waiting {
 /// The retry backoffs saved from a share partition that was closed along with its group's last
 /// session.
 #[derive(Debug)]
-pub(super) struct LeftPauses {
+pub(super) struct SavedBackoffs {
     state_epoch: i32,
     ended: Instant,
     pauses: Vec<Pause>,
 }
 
-impl LeftPauses {
+impl SavedBackoffs {
     pub fn are_over(&self) -> bool {
         let passed = self.ended.elapsed();
         self.pauses.iter().all(|pause| pause.left <= passed)
@@ -111,12 +111,12 @@ impl LeftPauses {
 }
 
 /// The initial state of a share partition.
-pub(super) enum Beginning {
+pub(super) enum InitialState {
     /// The group has never read this partition, and starts at this offset.
     At(i64),
     Stored {
         window: StoredWindow,
-        pauses: Option<LeftPauses>,
+        pauses: Option<SavedBackoffs>,
         /// The log end offset and the time at which this broker took over from a previous leader.
         takeover: Option<(i64, Instant)>,
     },
@@ -250,13 +250,13 @@ impl ShareLeader {
 
     /// Activates the share partition with its loaded state. Saved retry backoffs resume unless the
     /// group's offsets were reset in the meantime.
-    pub(super) fn loaded(&self, state_epoch: i32, read_at: Instant, beginning: Beginning) {
+    pub(super) fn loaded(&self, state_epoch: i32, read_at: Instant, beginning: InitialState) {
         let mut phase = self.phase.lock();
         let Phase::Loading(config) = &*phase else { return };
         let now = self.since.elapsed();
         let records = match beginning {
-            Beginning::At(offset) => SharePartition::begin(offset, limits(config)),
-            Beginning::Stored { window, pauses, takeover } => {
+            InitialState::At(offset) => SharePartition::begin(offset, limits(config)),
+            InitialState::Stored { window, pauses, takeover } => {
                 let mut records = SharePartition::load(window, limits(config));
                 if let Some(left) = pauses.filter(|left| left.state_epoch == state_epoch) {
                     let passed = left.ended.elapsed();
@@ -300,14 +300,14 @@ impl ShareLeader {
 
     /// Closes the share partition and returns its retry backoffs. If it has unpersisted changes or
     /// locked records, leaves it open and returns `None`.
-    pub(super) fn end_if_stored(&self) -> Option<LeftPauses> {
+    pub(super) fn end_if_stored(&self) -> Option<SavedBackoffs> {
         let mut phase = self.phase.lock();
         let Phase::Active(active) = &*phase else { return None };
         if active.records.has_unstored_changes() || active.records.has_locks() {
             return None;
         }
         let pauses = active.records.pauses(self.since.elapsed());
-        let left = LeftPauses { state_epoch: active.state_epoch, ended: Instant::now(), pauses };
+        let left = SavedBackoffs { state_epoch: active.state_epoch, ended: Instant::now(), pauses };
         *phase = Phase::Ended(ErrorCode::NotLeaderOrFollower);
         Some(left)
     }
@@ -403,7 +403,7 @@ impl ShareLeader {
 
     /// Expires locks and returns the keeper's next action.
     pub(super) fn next_work(&self) -> Work {
-        let until = self.end_locks();
+        let until = self.expire_locks();
         let mut phase = self.phase.lock();
         let Phase::Active(active) = &mut *phase else { return Work::Ended };
         let yields_to_write = active.has_just_checked && active.records.has_write();
@@ -418,7 +418,7 @@ impl ShareLeader {
     }
 
     /// Expires overdue locks and returns the next expiration time.
-    pub(super) fn end_locks(&self) -> Option<Instant> {
+    pub(super) fn expire_locks(&self) -> Option<Instant> {
         let mut phase = self.phase.lock();
         let Phase::Active(active) = &mut *phase else { return None };
         let has_expired = active.records.expire(self.since.elapsed());

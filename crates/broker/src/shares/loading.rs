@@ -19,7 +19,7 @@ use ottla_world::Clock;
 use tokio::time::Instant;
 
 use super::keeper::Keeper;
-use super::leader::{Beginning, ShareLeader};
+use super::leader::{InitialState, ShareLeader};
 use super::state_store::ReadState;
 
 /// The reason why a share partition was not loaded.
@@ -57,9 +57,9 @@ impl<'a> Loader<'a> {
             let config =
                 leader.config().ok_or(LoadError::Partition(ErrorCode::NotLeaderOrFollower))?;
             let offset = first_offset(leader, &config, clock.as_ref()).await;
-            Beginning::At(offset.map_err(LoadError::Partition)?)
+            InitialState::At(offset.map_err(LoadError::Partition)?)
         } else {
-            Beginning::Stored {
+            InitialState::Stored {
                 window: self.fit_to_log(state_epoch, window).await?,
                 pauses: groups.take_pauses(leader),
                 takeover: self.takeover().map_err(LoadError::Partition)?,

@@ -72,7 +72,7 @@ impl<R: StateRequest> GatheredRequest for OfStates<R> {
 }
 
 /// One partition of a request, with its index in the request.
-struct Asked<R: StateRequest> {
+struct IndexedPart<R: StateRequest> {
     at: usize,
     key: PartitionKey,
     part: R::Part,
@@ -138,10 +138,10 @@ impl Persister {
         request: R,
     ) -> R::Response {
         let (group_id, parts) = request.into_parts();
-        let mut waiting: Vec<Asked<R>> = parts
+        let mut waiting: Vec<IndexedPart<R>> = parts
             .into_iter()
             .enumerate()
-            .map(|(at, (topic_id, part))| Asked {
+            .map(|(at, (topic_id, part))| IndexedPart {
                 at,
                 key: R::key(&group_id, topic_id, &part),
                 part,
@@ -170,7 +170,7 @@ impl Persister {
     async fn ask_once<R: StateRequest>(
         &self,
         others: &Arc<GatheredRequests<OfStates<R>>>,
-        Asked { key, part, .. }: &Asked<R>,
+        IndexedPart { key, part, .. }: &IndexedPart<R>,
     ) -> R::Outcome {
         let refused = |code: ErrorCode| {
             R::refused(key.partition, code, format!("{}: {}", R::FAILURE, code.message()))

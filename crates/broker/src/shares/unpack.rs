@@ -12,9 +12,10 @@ const RECORD_BYTES_MAX: usize = 64 << 20;
 /// error.
 pub(super) fn unpack(
     slice: &FileSlice,
-    place: &SliceBatch,
+    location: &SliceBatch,
 ) -> Result<Result<RecordReader, BatchError>, ErrorCode> {
-    let bytes = slice.clone().truncated(place.end).after(place.start).read().map_err(unreadable)?;
+    let bytes =
+        slice.clone().truncated(location.end).after(location.start).read().map_err(unreadable)?;
     let reader = Batch::first(&bytes).and_then(|batch| batch.reader());
     Ok(reader.map(|reader| reader.with_record_limit(RECORD_BYTES_MAX)))
 }

@@ -9,7 +9,7 @@ use ottla_command_line::connect;
 use ottla_command_line::options::{Stop, default_server};
 
 /// The timeout for querying the cluster.
-const PATIENCE: Duration = Duration::from_millis(700);
+const WAIT_TIMEOUT: Duration = Duration::from_millis(700);
 
 const SERVER: &str = "--bootstrap-server";
 const SETTINGS: &str = "--command-config";
@@ -75,7 +75,7 @@ fn listed(kind: Kind, line: &[String]) -> Result<Vec<String>, Stop> {
                 }
             })
         };
-        Ok(tokio::time::timeout(PATIENCE, asked).await.ok().flatten().unwrap_or_default())
+        Ok(tokio::time::timeout(WAIT_TIMEOUT, asked).await.ok().flatten().unwrap_or_default())
     })
 }
 

@@ -22,7 +22,7 @@ pub(crate) const SERVES: &str = "  stop with ";
 
 /// How long to wait for the startup message. The wait is short, because a node in a cluster is not
 /// ready until other nodes have started.
-const PATIENCE: Duration = Duration::from_secs(3);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How often the node is checked.
 const LOOK: Duration = Duration::from_millis(20);
@@ -70,9 +70,9 @@ fn report(mut node: Child, path: &Path, known: u64) -> Result<(), Stop> {
     let log = path.display();
     // Several nodes may share a log, so identify this node's startup message by its process ID.
     let last_line = format!("{SERVES}   kill {}\n", node.id());
-    while begun.elapsed() < PATIENCE {
+    while begun.elapsed() < WAIT_TIMEOUT {
         let has_ended = node.try_wait().is_ok_and(|status| status.is_some());
-        let said = format!("\n{}", said_since(path, known));
+        let said = format!("\n{}", output_since(path, known));
         if has_ended {
             let error = said
                 .rsplit_once("\nerror: ")
@@ -93,7 +93,7 @@ fn report(mut node: Child, path: &Path, known: u64) -> Result<(), Stop> {
 }
 
 /// Returns a node's output after the first `known` bytes of its log file.
-pub(crate) fn said_since(path: &Path, known: u64) -> String {
+pub(crate) fn output_since(path: &Path, known: u64) -> String {
     let mut said = Vec::new();
     // Treat an unreadable file as empty.
     let _ = File::open(path).and_then(|mut file| {

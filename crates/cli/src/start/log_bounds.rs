@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn each_place_in_the_source_has_its_own_limit() {
+    fn each_call_site_has_its_own_limit() {
         let lines = logged(|| {
             for number in 0..3 * BURST {
                 tracing::warn!(number, "bad request");

@@ -70,10 +70,10 @@ pub(super) struct Parts {
 
 impl Parts {
     /// Starts the enabled services, passing each the addresses of the services started before it.
-    pub(super) async fn start(&mut self, node: &Node, config: &ServerConfig, is_tried_out: bool) {
+    pub(super) async fn start(&mut self, node: &Node, config: &ServerConfig, uses_defaults: bool) {
         let around = Surroundings { config, listening: &node.listening };
         self.registry = beside::start(around, BTreeMap::new()).await;
-        self.sql = sql::beside_node(around, self.registry.as_ref(), is_tried_out).await;
+        self.sql = sql::beside_node(around, self.registry.as_ref(), uses_defaults).await;
         let servers = [
             (ServiceKind::Registry, self.registry.as_ref().map(RegistryServer::urls)),
             (ServiceKind::Sql, self.sql.as_ref().map(SqlServer::urls)),

@@ -111,12 +111,12 @@ impl HttpPart for SqlServer {
     }
 }
 
-/// Starts the embedded SQL server if it is enabled. `is_tried_out` is true for a node without a
+/// Starts the embedded SQL server if it is enabled. `uses_defaults` is true for a node without a
 /// configuration file, which also keeps a processing log of skipped records.
 pub(super) async fn beside_node(
     node: Surroundings<'_>,
     registry: Option<&RegistryServer>,
-    is_tried_out: bool,
+    uses_defaults: bool,
 ) -> Option<SqlServer> {
     let mut values = registry::for_clients(node, registry, "ksql.schema.registry.");
     let directories = node.config.text("log.dirs").or_else(|| node.config.text("log.dir"));
@@ -124,7 +124,7 @@ pub(super) async fn beside_node(
         let folder = std::path::Path::new(first.trim()).join(STATE_FOLDER);
         values.insert("ksql.streams.state.dir".to_owned(), folder.display().to_string());
     }
-    if is_tried_out {
+    if uses_defaults {
         for kind in ["topic", "stream"] {
             let key = format!("ksql.logging.processing.{kind}.auto.create");
             values.insert(key, "true".to_owned());

@@ -9,7 +9,8 @@ use ottla_node::{KnownTopics, Node};
 use ottla_object_store::StoreSettings;
 use ottla_registry_server::RegistryServer;
 use ottla_table_server::{
-    CatalogConfig, CatalogServer, LOOKUP_INTERVAL, TableServer, TableTopic, TablesConfig, Wanted,
+    CatalogConfig, CatalogServer, DesiredTables, LOOKUP_INTERVAL, TableServer, TableTopic,
+    TablesConfig,
 };
 
 use super::beside::{self, Surroundings};
@@ -102,14 +103,14 @@ async fn catalog(
     started.await.context("the node writes Iceberg tables, but runs without their catalog")
 }
 
-fn wanted(image: &MetadataImage) -> Wanted {
+fn wanted(image: &MetadataImage) -> DesiredTables {
     let of_topics = image.configs.iter().filter(|(of, _)| of.kind == ResourceType::Topic);
     let topics = of_topics.filter_map(|(of, values)| {
         let topic = image.topics.by_name(&of.name)?;
         let setting = |key: &str| values.get(key).map(String::as_str);
         TableTopic::read(&of.name, topic.id, topic.partitions.len() as i32, setting)
     });
-    Wanted { topics: topics.collect(), has_other_brokers: image.brokers.len() > 1 }
+    DesiredTables { topics: topics.collect(), has_other_brokers: image.brokers.len() > 1 }
 }
 
 /// Warns once for each topic that has an Iceberg table enabled.

@@ -44,21 +44,21 @@ async fn groups_show_rebalance_reasons_and_offset_expiry() {
     let mut leaves = Consumer::new(config(&node, "leaves")).expect("valid");
     leaves.subscribe(["t"]).await.expect("possible");
     // With two members and one partition, one member has no assignment once the group is stable.
-    let patience = tokio::time::Instant::now() + POLL;
+    let timeout = tokio::time::Instant::now() + POLL;
     while rows(&describe(&node, &["--rebalances"]), "completed").len() < 2 {
-        assert!(tokio::time::Instant::now() < patience, "the group never settles");
+        assert!(tokio::time::Instant::now() < timeout, "the group never settles");
         for consumer in [&mut stays, &mut leaves] {
             consumer.poll(Duration::from_millis(20)).await.expect("readable");
         }
     }
     leaves.close(POLL).await.expect("closed");
-    let patience = tokio::time::Instant::now() + POLL;
+    let timeout = tokio::time::Instant::now() + POLL;
     let table = loop {
         let table = describe(&node, &["--rebalances"]);
         if rows(&table, "completed").iter().any(|row| row.contains(&"member-left")) {
             break table;
         }
-        assert!(tokio::time::Instant::now() < patience, "the group never settles:\n{table}");
+        assert!(tokio::time::Instant::now() < timeout, "the group never settles:\n{table}");
         stays.poll(Duration::from_millis(20)).await.expect("readable");
     };
     let joined = rows(&table, "member-joined");
@@ -68,7 +68,7 @@ async fn groups_show_rebalance_reasons_and_offset_expiry() {
 
     // The coordinator completes the rebalance before the member learns about it.
     while let Err(error) = stays.commit().await {
-        assert!(tokio::time::Instant::now() < patience, "{error}");
+        assert!(tokio::time::Instant::now() < timeout, "{error}");
         stays.poll(Duration::from_millis(20)).await.expect("readable");
     }
     let table = describe(&node, &["--expiry", "--rates"]);

@@ -53,9 +53,9 @@ fn config(node: &Node, group: &str, assignors: &[Assignor]) -> ConsumerConfig {
 /// Polls both consumers until each has `share` partitions, and returns the values that they read.
 pub async fn settle(first: &mut Consumer, second: &mut Consumer, share: usize) -> Vec<u32> {
     let mut found = Vec::new();
-    let patience = tokio::time::Instant::now() + POLL;
+    let timeout = tokio::time::Instant::now() + POLL;
     while first.assignment().len() != share || second.assignment().len() != share {
-        assert!(tokio::time::Instant::now() < patience, "the group never settles");
+        assert!(tokio::time::Instant::now() < timeout, "the group never settles");
         for consumer in [&mut *first, &mut *second] {
             let records = consumer.poll(Duration::from_millis(20)).await.expect("readable");
             found.extend(records.iter().filter_map(|record| {
@@ -206,14 +206,14 @@ async fn offsets_of_revoked_partitions_are_committed_before_a_member_leaves() {
         let mut first = Consumer::new(config.clone()).expect("valid");
         first.subscribe_with_listener(["t"], HandsOver(true)).await.expect("possible");
         let mut second = Consumer::new(config.clone()).expect("valid");
-        let patience = tokio::time::Instant::now() + POLL;
+        let timeout = tokio::time::Instant::now() + POLL;
         while first.assignment().len() < 4 {
-            assert!(tokio::time::Instant::now() < patience, "the first member gets no partitions");
+            assert!(tokio::time::Instant::now() < timeout, "the first member gets no partitions");
             first.poll(Duration::from_millis(20)).await.expect("readable");
         }
         second.subscribe(["t"]).await.expect("possible");
         while first.assignment().len() == 4 {
-            assert!(tokio::time::Instant::now() < patience, "no partition is revoked");
+            assert!(tokio::time::Instant::now() < timeout, "no partition is revoked");
             second.poll(Duration::from_millis(20)).await.expect("readable");
             first.poll(Duration::ZERO).await.expect("readable");
         }
@@ -243,9 +243,9 @@ async fn members_that_are_removed_while_they_join_lose_their_partitions() {
     second.subscribe(["t"]).await.expect("possible");
     settle(&mut first, &mut second, 2).await;
 
-    let patience = tokio::time::Instant::now() + POLL;
+    let timeout = tokio::time::Instant::now() + POLL;
     while first.is_rebalancing() || second.is_rebalancing() {
-        assert!(tokio::time::Instant::now() < patience, "the group never settles");
+        assert!(tokio::time::Instant::now() < timeout, "the group never settles");
         first.poll(Duration::from_millis(20)).await.expect("readable");
         second.poll(Duration::from_millis(20)).await.expect("readable");
     }
@@ -253,7 +253,7 @@ async fn members_that_are_removed_while_they_join_lose_their_partitions() {
     let mut third = Consumer::new(config).expect("valid");
     third.subscribe(["t"]).await.expect("possible");
     while !first.is_rebalancing() {
-        assert!(tokio::time::Instant::now() < patience, "there is no rebalance");
+        assert!(tokio::time::Instant::now() < timeout, "there is no rebalance");
         third.poll(Duration::from_millis(20)).await.expect("readable");
         first.poll(Duration::from_millis(20)).await.expect("readable");
     }
@@ -262,7 +262,7 @@ async fn members_that_are_removed_while_they_join_lose_their_partitions() {
     assert!(removed.expect("answered").iter().all(|(_, outcome)| outcome.is_ok()));
     let words = || heard.lock().expect("no panic before").join(" ");
     while !words().contains("!2") {
-        assert!(tokio::time::Instant::now() < patience, "{}", words());
+        assert!(tokio::time::Instant::now() < timeout, "{}", words());
         for consumer in [&mut first, &mut second, &mut third] {
             consumer.poll(Duration::from_millis(20)).await.expect("readable");
         }

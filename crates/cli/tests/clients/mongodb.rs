@@ -68,7 +68,7 @@ impl Mongo {
                 "" => deployment.greet(&deployment.uri.seeds[0]).await?.0,
                 _ => deployment.connect().await?,
             };
-            connection.patience = deployment.uri.socket_timeout;
+            connection.io_timeout = deployment.uri.socket_timeout;
             connection.run(database, Document::parse(command).expect(command)).await
         });
         reply.unwrap_or_else(|failure| Document::of("failure", failure.error.message.as_str()))

@@ -27,7 +27,7 @@ use tempfile::TempDir;
 use crate::server::{Server, program};
 
 /// How long to wait for a listening server to respond.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The database and the users of Debezium's tutorial.
 const TUTORIAL: &str = "
@@ -136,7 +136,7 @@ impl Database {
     fn wait_for_answer(&self) {
         let begun = Instant::now();
         while let Err(error) = self.sql_in("mysql", "SELECT 1") {
-            assert!(begun.elapsed() < PATIENCE, "{error}\n{}", self.log());
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "{error}\n{}", self.log());
             std::thread::park_timeout(Duration::from_millis(20));
         }
     }

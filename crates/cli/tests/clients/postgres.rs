@@ -28,7 +28,7 @@ const PASSWORD: &str = "very secret";
 const GOLDEN: &str = "../../tests/golden/connect/postgres";
 const FIXTURES: &str = "../security/fixtures";
 /// The timeout when waiting for records.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A server in a temporary directory.
 struct Database {
@@ -214,7 +214,11 @@ async fn read(consumer: &mut Consumer, records: &mut Vec<ConsumerRecord>, count:
             .iter()
             .map(|record| format!("{} {:?}", record.topic, record.key_str()))
             .collect();
-        assert!(begun.elapsed() < PATIENCE, "{} of {count} records: {topics:#?}", records.len());
+        assert!(
+            begun.elapsed() < WAIT_TIMEOUT,
+            "{} of {count} records: {topics:#?}",
+            records.len()
+        );
         records.extend(consumer.poll(Duration::from_millis(200)).await.expect("polled"));
     }
 }

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::{Node, ottla};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An `ottla registry` process connected to a node.
 pub struct Registry {
@@ -57,7 +57,9 @@ impl Registry {
     pub async fn ask(&self, method: &str, path: &str, body: &str) -> String {
         let request = request(method, path).body(Bytes::copy_from_slice(body.as_bytes()));
         shown(
-            &exchange(&self.address, request.expect("valid"), PATIENCE).await.expect("a response"),
+            &exchange(&self.address, request.expect("valid"), WAIT_TIMEOUT)
+                .await
+                .expect("a response"),
         )
     }
 
@@ -272,7 +274,7 @@ async fn tags_and_associations_are_kept() {
     // An instance resends a forwarded change if the response was lost.
     let again = request("POST", "/subjects/s/versions/latest/tags").header("x-repeated", "true");
     let again = again.body(Bytes::from_static(tag.as_bytes())).expect("valid");
-    let answer = exchange(&registry.address, again, PATIENCE).await.expect("a response");
+    let answer = exchange(&registry.address, again, WAIT_TIMEOUT).await.expect("a response");
     assert_members(&shown(&answer), r#"{"id":2}"#);
     registry.check(&[("GET", "/subjects/s/versions", "", "200 [1,2]")]).await;
     let found = registry.ask("GET", "/subjects/s/versions/2?findTags=PII", "").await;
@@ -498,7 +500,7 @@ async fn node_has_a_registry_that_refuses_other_machines_and_pages() {
     assert!(node.admin().list_topics(true).await.expect("listed").is_empty());
     let ask = async |header: &str, value: &str| {
         let request = request("GET", "/subjects").header(header, value).body(Bytes::new());
-        let response = exchange(&address, request.expect("valid"), PATIENCE).await;
+        let response = exchange(&address, request.expect("valid"), WAIT_TIMEOUT).await;
         response.expect("a response").status().as_u16()
     };
     assert_eq!(ask("Origin", "http://example.com").await, 403);
@@ -553,7 +555,7 @@ async fn registry_beside_a_secured_node_has_a_login_of_its_own_and_users() {
         let request =
             request("POST", "/subjects/s/versions").header("Authorization", authorization);
         let request = request.body(schema).expect("valid");
-        shown(&exchange(&address, request, PATIENCE).await.expect("a response"))
+        shown(&exchange(&address, request, WAIT_TIMEOUT).await.expect("a response"))
     };
     assert!(register("Basic eve").await.starts_with("401 "));
     // alice:secret
@@ -648,7 +650,7 @@ async fn missing_schemas_are_answered_from_memory() {
     let mut node = Node::start();
     let registry = Registry::start(&node, &[]).expect("started");
     let quickest = async || {
-        let mut quickest = PATIENCE;
+        let mut quickest = WAIT_TIMEOUT;
         for _ in 0..10 {
             let begun = Instant::now();
             let answer = registry.ask("GET", "/subjects/none/versions", "").await;

@@ -12,7 +12,7 @@ use crate::node::Node;
 use crate::registry::Registry;
 use crate::sql::{Server, free_address};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Encodes `text` in every encoding that JSON allows.
 fn saved(text: &str) -> Vec<Vec<u8>> {
@@ -34,7 +34,8 @@ fn saved(text: &str) -> Vec<Vec<u8>> {
 async fn send(address: &str, (method, path): (&str, &str), body: Vec<u8>) -> String {
     let request = Request::builder().method(method).uri(path);
     let request = request.header(CONTENT_TYPE, "application/json").body(body.into());
-    let answer = exchange(address, request.expect("a request"), PATIENCE).await.expect("answered");
+    let answer =
+        exchange(address, request.expect("a request"), WAIT_TIMEOUT).await.expect("answered");
     format!("{} {}", answer.status().as_u16(), String::from_utf8_lossy(answer.body()))
 }
 

@@ -232,7 +232,7 @@ async fn refusals(address: &str, settings: &Settings) -> [Error; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refusals_are_told_at_once_and_with_their_reason() {
+async fn rejections_are_reported_immediately_with_their_reason() {
     let node = Secured::start();
     node.add_bob().await;
     let mut strange = trusting();

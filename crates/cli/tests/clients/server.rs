@@ -14,7 +14,7 @@ use tempfile::TempDir;
 /// The environment variable that lists additional program directories, in the format of `PATH`.
 const FOLDERS: &str = "OTTLA_TEST_SERVERS";
 /// How long to wait for a server to start listening.
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Ports below the ephemeral range, so that no other socket takes a port while its server is down.
 const PORTS: Range<u16> = 20_000..32_000;
 
@@ -76,7 +76,7 @@ impl Server {
         let begun = Instant::now();
         while TcpStream::connect(("127.0.0.1", self.port)).is_err() {
             let has_ended = process.try_wait().expect("a process").is_some();
-            if has_ended || begun.elapsed() > PATIENCE {
+            if has_ended || begun.elapsed() > WAIT_TIMEOUT {
                 panic!("the server does not listen:\n{}", self.log());
             }
             std::thread::park_timeout(Duration::from_millis(20));

@@ -14,7 +14,7 @@ use crate::connect::Worker;
 use crate::node::Node;
 
 /// The timeout when waiting for a condition.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Rows of `table2`, ten for each value of `a`.
 const ROWS: u32 = 300;
 const PLAIN: [&str; 2] =
@@ -50,7 +50,7 @@ pub struct Source<'a> {
 fn until(check: impl Fn() -> Result<(), String>) {
     let begun = Instant::now();
     while let Err(complaint) = check() {
-        assert!(begun.elapsed() < PATIENCE, "{complaint}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{complaint}");
         std::thread::park_timeout(Duration::from_millis(20));
     }
 }

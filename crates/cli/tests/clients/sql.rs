@@ -12,7 +12,7 @@ use tempfile::{NamedTempFile, TempDir};
 use crate::node::{Node, ottla};
 
 /// The timeout for every wait in these tests.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The page with the tutorial.
@@ -96,7 +96,7 @@ impl Server {
             {
                 return rows.clone();
             }
-            assert!(begun.elapsed() < PATIENCE, "{query}: {rows:?}");
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "{query}: {rows:?}");
             std::thread::park_timeout(PAUSE);
         }
     }
@@ -142,7 +142,7 @@ fn configured_node_serves_sql_over_http_2() {
     let address = free_address();
     let _node = Node::start_with(&[&format!("ottla.sql.listener={address}")]);
     let mut connection = TcpStream::connect(&address).expect("it listens");
-    connection.set_read_timeout(Some(PATIENCE)).expect("a socket");
+    connection.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a socket");
     let sent = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", SETTINGS, REQUEST].concat();
     connection.write_all(&sent).expect("sent");
     let mut answer = Vec::new();
@@ -264,7 +264,7 @@ async fn table_of_a_failed_query_says_why_it_cannot_be_read() {
         if refused.contains("its query CTAS_PAGES_") && refused.contains("visits") {
             break;
         }
-        assert!(begun.elapsed() < PATIENCE, "{refused}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{refused}");
     }
 }
 
@@ -285,7 +285,7 @@ fn times_without_a_zone_are_those_of_the_server() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tables_and_queries_can_be_seen_while_the_cluster_is_away() {
+async fn tables_and_queries_are_visible_while_the_cluster_is_down() {
     let mut node = Node::start_with(&["group.min.session.timeout.ms=100"]);
     let state = TempDir::new().expect("a folder");
     let server = Server::start(&node, &state, &free_address());
@@ -338,7 +338,7 @@ async fn dropped_push_queries_leave_nothing_behind() {
     assert_eq!(left(&node).await, before);
     let begun = Instant::now();
     while descriptors(&server) > open + 10 {
-        assert!(begun.elapsed() < PATIENCE, "queries of clients that are gone run on");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "queries of clients that are gone run on");
         std::thread::park_timeout(PAUSE);
     }
 }
@@ -386,7 +386,7 @@ fn requests_change_neither_the_way_to_kafka_nor_internal_topics() {
 }
 
 #[test]
-fn records_that_topics_would_refuse_are_passed_over() {
+fn records_that_topics_would_reject_are_skipped() {
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
     let created = ottla()
         .args(["topics", "--bootstrap-server", &node.address, "--create", "--topic", "short"])

@@ -14,7 +14,7 @@ use crate::node::Node;
 use crate::sql::{Server, free_address};
 
 /// The timeout for every wait in these tests.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 /// The time limit for a query that does not need to wait for an unresponsive server.
 const AT_ONCE: Duration = Duration::from_secs(5);
@@ -60,13 +60,13 @@ async fn keys_until(
 ) -> BTreeSet<String> {
     let begun = Instant::now();
     loop {
-        let found = keys(server, "SELECT * FROM t;", properties, PATIENCE).await;
+        let found = keys(server, "SELECT * FROM t;", properties, WAIT_TIMEOUT).await;
         if let Ok(found) = &found
             && is_enough(found)
         {
             return found.clone();
         }
-        assert!(begun.elapsed() < PATIENCE, "{found:?}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{found:?}");
         std::thread::park_timeout(PAUSE);
     }
 }
@@ -111,7 +111,7 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
     for key in own[0].union(&own[1]) {
         for server in &servers {
             let query = format!("SELECT * FROM t WHERE k = '{key}';");
-            let found = keys(server, &query, "{}", PATIENCE).await.expect("answered");
+            let found = keys(server, &query, "{}", WAIT_TIMEOUT).await.expect("answered");
             assert_eq!(found, BTreeSet::from([key.clone()]));
         }
     }
@@ -131,7 +131,7 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
     for server in &servers {
         for partition in 0..4 {
             let query = format!("SELECT * FROM t WHERE k = 'stray{partition}';");
-            let found = keys(server, &query, "{}", PATIENCE).await.expect("answered");
+            let found = keys(server, &query, "{}", WAIT_TIMEOUT).await.expect("answered");
             assert_eq!(found, BTreeSet::from([format!("stray{partition}")]));
         }
     }
@@ -141,7 +141,7 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
         let found = keys(&servers[0], &query, "{}", AT_ONCE).await.expect("answered at once");
         assert_eq!(found, BTreeSet::from([key.clone()]));
     }
-    let missing = keys(&servers[0], "SELECT * FROM t;", "{}", PATIENCE).await;
+    let missing = keys(&servers[0], "SELECT * FROM t;", "{}", WAIT_TIMEOUT).await;
     assert!(missing.expect_err("half of the table").contains("did not respond"));
     signal(&servers[1], "-CONT");
 }
@@ -184,7 +184,7 @@ async fn topics_that_go_with_a_table_do_not_come_back() {
         if !groups.iter().any(|group| is_own(&group.group_id)) {
             break;
         }
-        assert!(begun.elapsed() < PATIENCE, "{groups:?}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{groups:?}");
         std::thread::park_timeout(PAUSE);
     }
     let topics = admin.list_topics(true).await.expect("answered").into_iter();
@@ -205,7 +205,7 @@ async fn inserted_rows_are_answered_in_their_order() {
         _ => format!("{{\"v\": {row}}}\n"),
     });
     let body = std::iter::once("{\"target\": \"s\"}\n".to_owned()).chain(rows).collect();
-    let answer = post(&server, "/inserts-stream", body, PATIENCE).await.expect("answered");
+    let answer = post(&server, "/inserts-stream", body, WAIT_TIMEOUT).await.expect("answered");
     let expected = |row: usize| match row % 100 {
         7 => format!("{{\"status\":\"error\",\"seq\":{row},"),
         _ => format!("{{\"status\":\"ok\",\"seq\":{row}}}"),

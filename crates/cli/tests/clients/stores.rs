@@ -18,7 +18,7 @@ use crate::node::Node;
 
 /// The timeout when waiting for a condition. After an outage, a task may back off for over 30
 /// seconds.
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Settings that make a killed worker drop out of its groups quickly.
 const WORKER: [&str; 2] =
     ["consumer.session.timeout.ms=6000", "consumer.heartbeat.interval.ms=200"];
@@ -113,7 +113,7 @@ impl Platform {
             let begun = Instant::now();
             while !is_complete(&records) {
                 let values: Vec<_> = records.iter().map(ConsumerRecord::value_str).collect();
-                assert!(begun.elapsed() < PATIENCE, "{topic} has only {values:?}");
+                assert!(begun.elapsed() < WAIT_TIMEOUT, "{topic} has only {values:?}");
                 records.extend(consumer.poll(Duration::from_millis(50)).await.expect("polled"));
             }
             records
@@ -148,7 +148,7 @@ pub fn until(mut text: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> 
         if holds(&text) {
             return text;
         }
-        assert!(begun.elapsed() < PATIENCE, "the condition is never fulfilled: {text}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "the condition is never fulfilled: {text}");
         std::thread::park_timeout(Duration::from_millis(50));
     }
 }

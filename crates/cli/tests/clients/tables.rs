@@ -25,7 +25,7 @@ use tempfile::TempDir;
 use self::rows::Row;
 use crate::node::Node;
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const TABLES: &str = "/v1/namespaces/topics/tables";
 const COMMIT_INTERVAL: &str = "ottla.iceberg.commit.interval.ms";
 const MODULE: &str = "org.apache.kafka.common.security";
@@ -85,7 +85,7 @@ impl Lake {
         let begun = Instant::now();
         let mut ticks = tokio::time::interval(Duration::from_millis(50));
         while self.log_start(topic).await != offset {
-            assert!(begun.elapsed() < PATIENCE, "{topic} does not start at {offset}");
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "{topic} does not start at {offset}");
             ticks.tick().await;
         }
     }
@@ -99,7 +99,8 @@ impl Lake {
             request = request.header("Authorization", login);
         }
         let request = request.body(Bytes::from(body.to_owned())).expect("valid");
-        let answer = HttpClient::default().exchange(request, PATIENCE).await.expect("an answer");
+        let answer =
+            HttpClient::default().exchange(request, WAIT_TIMEOUT).await.expect("an answer");
         (answer.status().as_u16(), serde_json::from_slice(answer.body()).unwrap_or_default())
     }
 
@@ -117,7 +118,7 @@ impl Lake {
                 }
                 answer = format!("{rows:?}").into();
             }
-            assert!(begun.elapsed() < PATIENCE, "{topic} lacks rows: {status} {answer}");
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "{topic} lacks rows: {status} {answer}");
             ticks.tick().await;
         }
     }
@@ -220,7 +221,7 @@ async fn records_that_wait_for_their_commit_are_committed_when_the_topic_is_dele
     let begun = Instant::now();
     let mut ticks = tokio::time::interval(Duration::from_millis(50));
     while lake.store.list("iceberg/topics/t/data/", None).await.expect("listed").len() < 2 {
-        assert!(begun.elapsed() < PATIENCE, "the writer has not read the records");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "the writer has not read the records");
         ticks.tick().await;
     }
     lake.node.delete("t").await;
@@ -252,7 +253,7 @@ async fn records_wait_for_a_registry_that_is_away_and_unknown_schemas_make_bad_o
     // This listener detects the writer's request but never responds.
     let silent = tokio::net::TcpListener::bind(&registry).await.expect("a free port");
     lake.set_mode("t", "schema").await;
-    let asked = tokio::time::timeout(PATIENCE, silent.accept()).await;
+    let asked = tokio::time::timeout(WAIT_TIMEOUT, silent.accept()).await;
     drop((asked.expect("a request"), silent));
     other.start_again();
 

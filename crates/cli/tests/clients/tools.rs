@@ -14,7 +14,7 @@ const EXPECTED: &str = include_str!("../../../../tests/golden/cli/cluster/expect
 /// Options in the help that the Apache tools do not have.
 const OWN_OPTIONS: [&str; 3] = ["--expiry", "--rates", "--rebalances"];
 /// The timeout for a group to reach an expected state.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A tool that was left running.
 struct Background(Child);
@@ -50,7 +50,7 @@ fn cluster_tools_output_equals_apaches() {
             let (text, tool) = wait.split_once(' ').expect("a text and a tool");
             let since = Instant::now();
             while !shown(&run(command(&node, tool, folder.path()), ""), &node).contains(text) {
-                assert!(since.elapsed() < PATIENCE, "never {text}: {tool}");
+                assert!(since.elapsed() < WAIT_TIMEOUT, "never {text}: {tool}");
             }
         } else {
             let output = run(command(&node, line, folder.path()), &std::mem::take(&mut stdin));

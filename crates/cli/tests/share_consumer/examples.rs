@@ -5,7 +5,7 @@
 
 use tokio::time::timeout;
 
-use crate::queue::{PATIENCE, start_node};
+use crate::queue::{WAIT_TIMEOUT, start_node};
 
 #[path = "../../../client/examples/queue-order.rs"]
 mod order;
@@ -18,7 +18,7 @@ mod workers;
 async fn pool_of_workers_does_each_job_once() {
     let node = start_node().await;
     let mut done =
-        timeout(PATIENCE, workers::run(&node.address)).await.expect("in time").expect("done");
+        timeout(WAIT_TIMEOUT, workers::run(&node.address)).await.expect("in time").expect("done");
     assert_eq!(done.len(), workers::JOBS);
     done.sort();
     done.dedup();
@@ -29,7 +29,7 @@ async fn pool_of_workers_does_each_job_once() {
 async fn jobs_that_fail_for_good_become_dead_letters() {
     let node = start_node().await;
     let mut letters =
-        timeout(PATIENCE, retries::run(&node.address)).await.expect("in time").expect("done");
+        timeout(WAIT_TIMEOUT, retries::run(&node.address)).await.expect("in time").expect("done");
     letters.sort();
     assert_eq!(letters, ["eve@down.example", "no address"]);
 }
@@ -37,6 +37,7 @@ async fn jobs_that_fail_for_good_become_dead_letters() {
 #[tokio::test]
 async fn steps_of_each_key_are_done_in_order() {
     let node = start_node().await;
-    let done = timeout(PATIENCE, order::run(&node.address)).await.expect("in time").expect("done");
+    let done =
+        timeout(WAIT_TIMEOUT, order::run(&node.address)).await.expect("in time").expect("done");
     assert_eq!(done.into_values().collect::<Vec<_>>(), [order::STEPS; order::ORDERS]);
 }

@@ -11,7 +11,7 @@ use ottla_client::{
 };
 
 use crate::node::Node;
-use crate::queue::{GROUP, PATIENCE, TOPIC, await_lag, configure, start_with_records};
+use crate::queue::{GROUP, TOPIC, WAIT_TIMEOUT, await_lag, configure, start_with_records};
 
 fn implicit(node: &Node) -> ShareConsumerConfig {
     let fetch_wait_max = Duration::from_millis(50);
@@ -30,7 +30,7 @@ async fn subscribed(config: ShareConsumerConfig) -> ShareConsumer {
 
 /// Polls the next records and asserts their offsets and delivery counts.
 async fn poll(consumer: &mut ShareConsumer, expected: &[(i64, i16)]) -> Vec<ShareRecord> {
-    let records = consumer.poll(PATIENCE).await.expect("records");
+    let records = consumer.poll(WAIT_TIMEOUT).await.expect("records");
     let found: Vec<_> =
         records.iter().map(|record| (record.offset, record.delivery_count)).collect();
     assert_eq!(found, expected);
@@ -56,7 +56,7 @@ async fn implicit_poll_accepts_the_records_before_and_close_releases_the_last() 
     assert_eq!(refusal.to_string(), "Implicit acknowledgement of delivery is being used.");
     node.write(TOPIC, 0, 2..3).await;
     poll(&mut consumer, &[(2, 1)]).await;
-    consumer.close(PATIENCE).await.expect("closed");
+    consumer.close(WAIT_TIMEOUT).await.expect("closed");
     let described =
         node.admin().describe_share_groups(&[GROUP.to_owned()]).await.expect("answered");
     assert!(described[0].1.as_ref().expect("a group").members.is_empty());
@@ -80,7 +80,7 @@ async fn explicit_decisions_take_effect_and_reach_the_callback() {
     commit(&mut consumer).await.expect("stored");
     let refusal = consumer.acknowledge(&records[1], Accept).expect_err("committed");
     assert_eq!(refusal.to_string(), "The record cannot be acknowledged.");
-    let refusal = consumer.poll(PATIENCE).await.expect_err("three are undecided");
+    let refusal = consumer.poll(WAIT_TIMEOUT).await.expect_err("three are undecided");
     assert!(refusal.to_string().starts_with("All records must be acknowledged"), "{refusal}");
     for (offset, kind) in [(0, Renew), (0, Accept), (2, Release), (3, Renew)] {
         consumer.acknowledge(&records[offset], kind).expect("held");
@@ -89,7 +89,7 @@ async fn explicit_decisions_take_effect_and_reach_the_callback() {
     consumer.acknowledge(&records[3], Accept).expect("held again");
     let released = poll(&mut consumer, &[(2, 2)]).await;
     consumer.acknowledge(&released[0], Accept).expect("held");
-    consumer.close(PATIENCE).await.expect("closed");
+    consumer.close(WAIT_TIMEOUT).await.expect("closed");
     await_lag(&node, 0).await;
     let expected: [&[_]; 4] =
         [&[(1, Reject)], &[(0, Accept), (2, Release), (3, Renew)], &[(3, Accept)], &[(2, Accept)]];
@@ -117,7 +117,7 @@ async fn record_limit_splits_batches_and_markers_of_transactions_are_passed() {
     let mut offsets = Vec::new();
     let reading = async {
         loop {
-            let records = consumer.poll(PATIENCE).await.expect("records");
+            let records = consumer.poll(WAIT_TIMEOUT).await.expect("records");
             assert!(records.len() <= 2, "{records:?}");
             offsets.extend(records.iter().map(|record| record.offset));
         }
@@ -153,7 +153,7 @@ async fn killed_broker_delivers_again_only_what_was_not_committed() {
     consumer.acknowledge(&records[1], Accept).expect("held");
     let lost = commit(&mut consumer).await.expect_err("the session is gone");
     assert!(lost.is_retriable(), "{lost}");
-    let again = consumer.poll(PATIENCE).await.expect("records");
+    let again = consumer.poll(WAIT_TIMEOUT).await.expect("records");
     assert_eq!(again.iter().map(|record| record.offset).collect::<Vec<_>>(), [1]);
     consumer.acknowledge(&again[0], Accept).expect("held");
     commit(&mut consumer).await.expect("stored");
@@ -167,7 +167,7 @@ async fn unsubscribing_releases_records_and_another_subscription_follows() {
     assert_eq!(consumer.subscription(), [TOPIC]);
     poll(&mut consumer, &[(0, 1)]).await;
     consumer.unsubscribe().await.expect("left");
-    let refusal = consumer.poll(PATIENCE).await.expect_err("no topics");
+    let refusal = consumer.poll(WAIT_TIMEOUT).await.expect_err("no topics");
     assert_eq!(refusal.to_string(), "Consumer is not subscribed to any topics.");
     node.create("other", 1).await;
     node.write("other", 0, 7..8).await;
@@ -187,10 +187,10 @@ async fn group_of_another_type_is_refused_by_the_poll() {
     member.subscribe([TOPIC]).await.expect("a valid name");
     let started = Instant::now();
     while member.assignment().is_empty() {
-        assert!(started.elapsed() < PATIENCE, "no assignment");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "no assignment");
         member.poll(Duration::from_millis(20)).await.expect("a member");
     }
     let config = ShareConsumerConfig { group_id: "readers".to_owned(), ..implicit(&node) };
-    let refusal = subscribed(config).await.poll(PATIENCE).await.expect_err("a consumer group");
+    let refusal = subscribed(config).await.poll(WAIT_TIMEOUT).await.expect_err("a consumer group");
     assert_eq!(refusal.code(), Some(ErrorCode::GroupIdNotFound));
 }

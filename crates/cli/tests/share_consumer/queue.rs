@@ -13,7 +13,7 @@ use crate::node::Node;
 pub const TOPIC: &str = "jobs";
 pub const GROUP: &str = "workers";
 /// The timeout for every wait in these tests.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts a node that serves share groups, and assigns their partitions without delay.
 pub async fn start_node() -> Node {
@@ -64,6 +64,6 @@ pub async fn await_lag(node: &Node, lag: i64) {
         if found == Some(lag) {
             return;
         }
-        assert!(started.elapsed() < PATIENCE, "the lag is {found:?}, not {lag}");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "the lag is {found:?}, not {lag}");
     }
 }

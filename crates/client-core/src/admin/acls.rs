@@ -52,7 +52,7 @@ impl Admin {
         let codes = |response: &CreateAclsResponse| {
             response.results.iter().map(|result| result.error_code).collect()
         };
-        let response = self.ask_controller(1, &request, codes).await?;
+        let response = self.send_to_controller(1, &request, codes).await?;
         let outcomes = response
             .results
             .into_iter()
@@ -86,7 +86,7 @@ impl Admin {
         let codes = |response: &DeleteAclsResponse| {
             response.filter_results.iter().map(|result| result.error_code).collect()
         };
-        let response = self.ask_controller(1, &request, codes).await?;
+        let response = self.send_to_controller(1, &request, codes).await?;
         Ok(response.filter_results.into_iter().map(deleted).collect())
     }
 }

@@ -113,7 +113,7 @@ impl Admin {
     pub async fn unregister_broker(&self, broker_id: i32) -> Result<(), Error> {
         let request = UnregisterBrokerRequest { broker_id, ..UnregisterBrokerRequest::default() };
         let codes = |response: &UnregisterBrokerResponse| vec![response.error_code];
-        let response = self.ask_controller(0, &request, codes).await?;
+        let response = self.send_to_controller(0, &request, codes).await?;
         Ok(ApiError::check(response.error_code, response.error_message)?)
     }
 
@@ -122,7 +122,7 @@ impl Admin {
         let request =
             UnregisterControllerRequest { controller_id, ..UnregisterControllerRequest::default() };
         let codes = |response: &UnregisterControllerResponse| vec![response.error_code];
-        let response = self.ask_controller(0, &request, codes).await?;
+        let response = self.send_to_controller(0, &request, codes).await?;
         Ok(ApiError::check(response.error_code, response.error_message)?)
     }
 

@@ -236,7 +236,7 @@ impl Admin {
         options: &DescribeConfigsOptions,
     ) -> Result<PerItem<ConfigResource, Vec<ConfigEntry>>, Error> {
         let mut results = Vec::new();
-        for (target, share) in by_answerer(resources.iter())? {
+        for (target, share) in group_by_target(resources.iter())? {
             let request = DescribeConfigsRequest {
                 resources: share
                     .iter()
@@ -275,7 +275,7 @@ impl Admin {
     ) -> Result<PerItem<ConfigResource, ()>, Error> {
         let mut results = Vec::new();
         let asks_controllers = self.cluster().config().asks_controllers();
-        for (target, share) in by_answerer(alterations.iter())? {
+        for (target, share) in group_by_target(alterations.iter())? {
             // The active controller handles changes for every broker.
             let target = if asks_controllers { Target::Any } else { target };
             let request = IncrementalAlterConfigsRequest {
@@ -324,17 +324,17 @@ impl Admin {
 }
 
 /// A request item that refers to a resource.
-trait Concerns {
+trait HasResource {
     fn resource(&self) -> &ConfigResource;
 }
 
-impl Concerns for ConfigResource {
+impl HasResource for ConfigResource {
     fn resource(&self) -> &ConfigResource {
         self
     }
 }
 
-impl Concerns for ConfigAlteration {
+impl HasResource for ConfigAlteration {
     fn resource(&self) -> &ConfigResource {
         &self.resource
     }
@@ -342,7 +342,7 @@ impl Concerns for ConfigAlteration {
 
 /// Groups items by target. Items for a specific broker or its loggers go to that broker, and the
 /// rest go to any broker.
-fn by_answerer<'a, T: Concerns>(
+fn group_by_target<'a, T: HasResource>(
     items: impl Iterator<Item = &'a T>,
 ) -> Result<Vec<(Target, Vec<&'a T>)>, Error> {
     let mut shares: Vec<(Target, Vec<&T>)> = Vec::new();

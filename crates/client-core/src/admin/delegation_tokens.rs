@@ -85,7 +85,7 @@ impl Admin {
         let codes = |response: &CreateDelegationTokenResponse| vec![response.error_code];
         // Creating a token for another owner requires version 3.
         let least = if owner.is_some() { 3 } else { 1 };
-        let response = self.ask_controller(least, &request, codes).await?;
+        let response = self.send_to_controller(least, &request, codes).await?;
         ApiError::check(response.error_code, None)?;
         let owner = Principal::new(&response.principal_type, &response.principal_name);
         let kind = response.token_requester_principal_type;
@@ -111,7 +111,7 @@ impl Admin {
             ..RenewDelegationTokenRequest::default()
         };
         let codes = |response: &RenewDelegationTokenResponse| vec![response.error_code];
-        let response = self.ask_controller(1, &request, codes).await?;
+        let response = self.send_to_controller(1, &request, codes).await?;
         ApiError::check(response.error_code, None)?;
         Ok(response.expiry_timestamp_ms)
     }
@@ -125,7 +125,7 @@ impl Admin {
             ..ExpireDelegationTokenRequest::default()
         };
         let codes = |response: &ExpireDelegationTokenResponse| vec![response.error_code];
-        let response = self.ask_controller(1, &request, codes).await?;
+        let response = self.send_to_controller(1, &request, codes).await?;
         ApiError::check(response.error_code, None)?;
         Ok(response.expiry_timestamp_ms)
     }

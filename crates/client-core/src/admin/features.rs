@@ -92,7 +92,7 @@ impl Admin {
         };
         // Version 0 has one flag for both kinds of downgrade.
         let codes = |response: &UpdateFeaturesResponse| vec![response.error_code];
-        let response = self.ask_controller(1, &request, codes).await?;
+        let response = self.send_to_controller(1, &request, codes).await?;
         let whole = ApiError::check(response.error_code, response.error_message);
         // Since version 2, a single result covers all features.
         let mut results = response.results.into_iter().map(|result| {

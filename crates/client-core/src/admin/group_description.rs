@@ -148,7 +148,7 @@ impl Admin {
         let code = |response: &ConsumerGroupDescribeResponse| {
             response.groups.first().map_or(0, |group| group.error_code)
         };
-        let (response, _) = self.ask_coordinator(group, &build, code).await?;
+        let (response, _) = self.send_to_coordinator(group, &build, code).await?;
         let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
         ApiError::check(answer.error_code, answer.error_message.clone())?;
         let coordinator = self.coordinator_of(group).await?;
@@ -172,7 +172,7 @@ impl Admin {
         let code = |response: &DescribeGroupsResponse| {
             response.groups.first().map_or(0, |group| group.error_code)
         };
-        let (response, _) = self.ask_coordinator(group, &build, code).await?;
+        let (response, _) = self.send_to_coordinator(group, &build, code).await?;
         let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
         ApiError::check(answer.error_code, answer.error_message.clone())?;
         // Before version 6 a group that does not exist is described as dead.

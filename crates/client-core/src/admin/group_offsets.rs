@@ -18,7 +18,7 @@ use ottla_wire::messages::{
 };
 
 use super::Admin;
-use super::routing::{in_order_of, is_about_coordinator, refused_lookup};
+use super::routing::{explain_lookup_error, in_order_of, is_about_coordinator};
 use crate::cluster::Target;
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::{TopicPartition, by_topic};
@@ -69,7 +69,7 @@ impl Admin {
                 .cluster()
                 .attempt(&target, &versions, &build, None)
                 .await
-                .map_err(|error| refused_lookup(&target, error));
+                .map_err(|error| explain_lookup_error(&target, error));
             match attempt.and_then(|(response, version)| fetched_offsets(response, version)) {
                 Ok(offsets) => return Ok(offsets),
                 Err(error) => {
@@ -113,7 +113,7 @@ impl Admin {
                 .cluster()
                 .attempt(&target, &(2..=NAMES_UP_TO), &build, None)
                 .await
-                .map_err(|error| refused_lookup(&target, error));
+                .map_err(|error| explain_lookup_error(&target, error));
             let checked = attempt.and_then(|(response, _)| {
                 let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
                 let mut codes = partitions.map(|one| ErrorCode::from_code(one.error_code));
@@ -152,7 +152,7 @@ impl Admin {
                 .collect();
         let build = |_| OffsetDeleteRequest { group_id: group.to_owned(), topics: topics.clone() };
         let code = |response: &OffsetDeleteResponse| response.error_code;
-        let (response, _) = self.ask_coordinator(group, &build, code).await?;
+        let (response, _) = self.send_to_coordinator(group, &build, code).await?;
         if let Err(refusal) = ApiError::check(response.error_code, None) {
             return Ok(Err(refusal));
         }

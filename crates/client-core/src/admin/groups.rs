@@ -90,7 +90,7 @@ impl Admin {
             let code = |response: &DeleteGroupsResponse| {
                 response.results.first().map_or(0, |result| result.error_code)
             };
-            let answered = self.ask_coordinator(group, &build, code).await;
+            let answered = self.send_to_coordinator(group, &build, code).await;
             let outcome = match answered {
                 Ok((response, _)) => response.results.into_iter().next().map_or_else(
                     || Err(ErrorCode::UnknownServerError.into()),

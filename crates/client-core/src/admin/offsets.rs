@@ -86,7 +86,7 @@ impl Admin {
         queries: &[(TopicPartition, OffsetSpec)],
         isolation: IsolationLevel,
     ) -> Result<PerItem<TopicPartition, ResolvedOffset>, Error> {
-        self.ask_leaders("ListOffsets", queries.to_vec(), move |cluster, leader, share| {
+        self.send_to_leaders("ListOffsets", queries.to_vec(), move |cluster, leader, share| {
             offsets_of_leader(cluster, leader, share, isolation)
         })
         .await
@@ -99,7 +99,7 @@ impl Admin {
         before: &[(TopicPartition, i64)],
     ) -> Result<PerItem<TopicPartition, i64>, Error> {
         let timeout_ms = self.request_timeout_ms();
-        self.ask_leaders("DeleteRecords", before.to_vec(), move |cluster, leader, share| {
+        self.send_to_leaders("DeleteRecords", before.to_vec(), move |cluster, leader, share| {
             delete_at_leader(cluster, leader, share, timeout_ms)
         })
         .await

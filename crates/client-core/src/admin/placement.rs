@@ -18,7 +18,7 @@ use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The first version that can forbid changing the replication factor (KIP-860).
-const FORBIDS_FROM: i16 = 1;
+const FACTOR_CHECK_MIN_VERSION: i16 = 1;
 /// The first version with unclean elections (KIP-460).
 const KINDS_FROM: i16 = 1;
 
@@ -68,9 +68,9 @@ impl Admin {
                 .collect(),
             ..AlterPartitionReassignmentsRequest::default()
         };
-        let least = if allow_factor_change { 0 } else { FORBIDS_FROM };
+        let least = if allow_factor_change { 0 } else { FACTOR_CHECK_MIN_VERSION };
         let codes = |response: &AlterPartitionReassignmentsResponse| vec![response.error_code];
-        let response = self.ask_controller(least, &request, codes).await?;
+        let response = self.send_to_controller(least, &request, codes).await?;
         ApiError::check(response.error_code, response.error_message)?;
         let mut results = Vec::new();
         for topic in response.responses {
@@ -103,7 +103,7 @@ impl Admin {
             ..ListPartitionReassignmentsRequest::default()
         };
         let codes = |response: &ListPartitionReassignmentsResponse| vec![response.error_code];
-        let response = self.ask_controller(0, &request, codes).await?;
+        let response = self.send_to_controller(0, &request, codes).await?;
         ApiError::check(response.error_code, response.error_message)?;
         let mut found = Vec::new();
         for topic in response.topics {
@@ -149,7 +149,7 @@ impl Admin {
             let each = results.flat_map(|topic| &topic.partition_result).map(|one| one.error_code);
             each.chain([response.error_code]).collect()
         };
-        let response = self.ask_controller(least, &request, codes).await?;
+        let response = self.send_to_controller(least, &request, codes).await?;
         ApiError::check(response.error_code, None)?;
         let mut results = Vec::new();
         for topic in response.replica_election_results {

@@ -39,7 +39,7 @@ impl Admin {
     ) -> Result<PerItem<TopicPartition, Vec<ActiveProducer>>, Error> {
         let questions: Vec<_> = partitions.iter().map(|key| (key.clone(), ())).collect();
         let Some(broker) = broker else {
-            return self.ask_leaders("DescribeProducers", questions, producers_at).await;
+            return self.send_to_leaders("DescribeProducers", questions, producers_at).await;
         };
         let answers = producers_at(self.cluster().clone(), broker, questions).await?;
         Ok(in_order_of(partitions.iter().cloned(), answers))

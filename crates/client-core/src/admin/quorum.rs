@@ -102,7 +102,7 @@ impl Admin {
             ..AddRaftVoterRequest::default()
         };
         let codes = |response: &AddRaftVoterResponse| vec![response.error_code];
-        let response = self.ask_controller(0, &request, codes).await?;
+        let response = self.send_to_controller(0, &request, codes).await?;
         Ok(ApiError::check(response.error_code, response.error_message)?)
     }
 
@@ -115,7 +115,7 @@ impl Admin {
             ..RemoveRaftVoterRequest::default()
         };
         let codes = |response: &RemoveRaftVoterResponse| vec![response.error_code];
-        let response = self.ask_controller(0, &request, codes).await?;
+        let response = self.send_to_controller(0, &request, codes).await?;
         Ok(ApiError::check(response.error_code, response.error_message)?)
     }
 }

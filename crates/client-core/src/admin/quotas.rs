@@ -102,7 +102,7 @@ impl Admin {
         let codes = |response: &AlterClientQuotasResponse| {
             response.entries.iter().map(|entry| entry.error_code).collect()
         };
-        let response = self.ask_controller(0, &request, codes).await?;
+        let response = self.send_to_controller(0, &request, codes).await?;
         let results = response.entries.into_iter().map(|entry| {
             let parts = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
             (parts.collect(), ApiError::check(entry.error_code, entry.error_message))

@@ -44,7 +44,7 @@ pub(super) fn in_order_of<K: Hash + Eq + Clone, T>(
 /// Adds the Kafka admin client's message to an authorization error from a coordinator request.
 /// Error codes inside the coordinator's response never reach this function, so the error must come
 /// from FindCoordinator.
-pub(super) fn refused_lookup(target: &Target, error: Error) -> Error {
+pub(super) fn explain_lookup_error(target: &Target, error: Error) -> Error {
     let (what, key, kind) = match target {
         Target::Group(group) => ("groupId", group, "GROUP"),
         Target::Transaction(id) => ("transactionalId", id, "TRANSACTION"),
@@ -86,18 +86,18 @@ impl Admin {
 
     /// Sends a request to the controller using version `least` or later. Retries if `codes`
     /// contains `NOT_CONTROLLER`.
-    pub(super) async fn ask_controller<R: Request>(
+    pub(super) async fn send_to_controller<R: Request>(
         &self,
         least: i16,
         request: &R,
         codes: impl Fn(&R::Response) -> Vec<i16>,
     ) -> Result<R::Response, Error> {
-        self.ask_controller_versioned(least, &|_| request.clone(), codes).await
+        self.send_to_controller_versioned(least, &|_| request.clone(), codes).await
     }
 
-    /// Like [`ask_controller`](Self::ask_controller), for requests whose fields depend on the
+    /// Like [`send_to_controller`](Self::ask_controller), for requests whose fields depend on the
     /// version.
-    pub(super) async fn ask_controller_versioned<R: Request>(
+    pub(super) async fn send_to_controller_versioned<R: Request>(
         &self,
         least: i16,
         build: &(impl Fn(i16) -> R + Send + Sync),
@@ -127,7 +127,7 @@ impl Admin {
 
     /// Sends a request to a group's coordinator. Retries while `code`, the group-level error,
     /// indicates that the coordinator has moved or is loading.
-    pub(super) async fn ask_coordinator<R: Request>(
+    pub(super) async fn send_to_coordinator<R: Request>(
         &self,
         group: &str,
         build: &(impl Fn(i16) -> R + Send + Sync),
@@ -145,7 +145,7 @@ impl Admin {
                     }
                     code.into()
                 }
-                Err(error) => refused_lookup(&target, error),
+                Err(error) => explain_lookup_error(&target, error),
             };
             self.cluster().suspect(&target, &error);
             retry.again(error).await?;
@@ -155,7 +155,7 @@ impl Admin {
     /// Sends requests to all leaders concurrently, and retries partitions whose leader has moved.
     ///
     /// `ask` receives the partitions of one leader and returns a result for each.
-    pub(super) async fn ask_leaders<Q, T, F>(
+    pub(super) async fn send_to_leaders<Q, T, F>(
         &self,
         operation: &str,
         questions: Vec<(TopicPartition, Q)>,
@@ -171,7 +171,7 @@ impl Admin {
         let mut results = Vec::new();
         let mut retry = self.cluster().retry(operation);
         while !open.is_empty() {
-            let (shares, mut doubt) = self.share_out(&open).await?;
+            let (shares, mut last_error) = self.group_by_leader(&open).await?;
             let mut asked = JoinSet::new();
             for (leader, share) in shares {
                 asked.spawn(ask(self.cluster().clone(), leader, share));
@@ -185,7 +185,7 @@ impl Admin {
                                     if refusal.code == ErrorCode::UnknownLeaderEpoch {
                                         self.cluster().metadata_may_be_behind();
                                     }
-                                    doubt = Some((Some(key), Error::Api(refusal)));
+                                    last_error = Some((Some(key), Error::Api(refusal)));
                                 }
                                 settled => {
                                     open.remove(&key);
@@ -194,11 +194,11 @@ impl Admin {
                             }
                         }
                     }
-                    Ok(Err(error)) => doubt = Some((None, error)),
+                    Ok(Err(error)) => last_error = Some((None, error)),
                     Err(_) => return Err(Error::Closed),
                 }
             }
-            if let Some((_, error)) = doubt.filter(|_| !open.is_empty()) {
+            if let Some((_, error)) = last_error.filter(|_| !open.is_empty()) {
                 self.cluster().metadata_is_stale();
                 if let Err(final_error) = retry.again(error).await {
                     give_up(&mut open, &mut results, final_error)?;
@@ -208,7 +208,7 @@ impl Admin {
         Ok(in_order_of(order.into_iter(), results))
     }
 
-    async fn share_out<Q: Clone>(
+    async fn group_by_leader<Q: Clone>(
         &self,
         open: &HashMap<TopicPartition, Q>,
     ) -> Result<
@@ -224,16 +224,16 @@ impl Admin {
             self.cluster().refresh(Topics::Named { names: &names, create: false }).await?
         };
         let mut shares: BTreeMap<i32, Vec<(TopicPartition, Q)>> = BTreeMap::new();
-        let mut doubt = None;
+        let mut last_error = None;
         for (key, question) in open {
             match image.leader(key) {
                 Ok(leader) => {
                     shares.entry(leader.id).or_default().push((key.clone(), question.clone()));
                 }
-                Err(refusal) => doubt = Some((Some(key.clone()), no_leader(key, refusal))),
+                Err(refusal) => last_error = Some((Some(key.clone()), no_leader(key, refusal))),
             }
         }
-        Ok((shares, doubt))
+        Ok((shares, last_error))
     }
 }
 

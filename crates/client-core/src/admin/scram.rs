@@ -114,7 +114,7 @@ impl Admin {
         let codes = |response: &AlterUserScramCredentialsResponse| {
             response.results.iter().map(|result| result.error_code).collect()
         };
-        let response = self.ask_controller(0, &request, codes).await?;
+        let response = self.send_to_controller(0, &request, codes).await?;
         let outcome = |result: AlterUserScramCredentialsResult| {
             (result.user, ApiError::check(result.error_code, result.error_message))
         };

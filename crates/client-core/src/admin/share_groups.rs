@@ -61,7 +61,7 @@ impl Admin {
         let code = |response: &ShareGroupDescribeResponse| {
             response.groups.first().map_or(0, |group| group.error_code)
         };
-        let (response, _) = self.ask_coordinator(group, &build, code).await?;
+        let (response, _) = self.send_to_coordinator(group, &build, code).await?;
         let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
         ApiError::check(answer.error_code, answer.error_message.clone())?;
         Ok(described(answer, self.coordinator_of(group).await?))
@@ -98,7 +98,7 @@ impl Admin {
         let code = |response: &DescribeShareGroupOffsetsResponse| {
             response.groups.first().map_or(0, |group| group.error_code)
         };
-        let (response, _) = self.ask_coordinator(group, &build, code).await?;
+        let (response, _) = self.send_to_coordinator(group, &build, code).await?;
         let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
         ApiError::check(answer.error_code, answer.error_message)?;
         let mut offsets = Vec::new();
@@ -144,7 +144,7 @@ impl Admin {
         };
         let build = |_| request.clone();
         let code = |response: &AlterShareGroupOffsetsResponse| response.error_code;
-        let (response, _) = self.ask_coordinator(group, &build, code).await?;
+        let (response, _) = self.send_to_coordinator(group, &build, code).await?;
         if let Err(refusal) = ApiError::check(response.error_code, response.error_message) {
             return Ok(Err(refusal));
         }
@@ -177,7 +177,7 @@ impl Admin {
         };
         let build = |_| request.clone();
         let code = |response: &DeleteShareGroupOffsetsResponse| response.error_code;
-        let (response, _) = self.ask_coordinator(group, &build, code).await?;
+        let (response, _) = self.send_to_coordinator(group, &build, code).await?;
         if let Err(refusal) = ApiError::check(response.error_code, response.error_message) {
             return Ok(Err(refusal));
         }

@@ -51,7 +51,7 @@ impl Admin {
         let code = |response: &StreamsGroupDescribeResponse| {
             response.groups.first().map_or(0, |group| group.error_code)
         };
-        let (response, _) = self.ask_coordinator(group, &build, code).await?;
+        let (response, _) = self.send_to_coordinator(group, &build, code).await?;
         let described = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
         ApiError::check(described.error_code, described.error_message.clone())?;
         Ok(StreamsGroupDescription {

@@ -129,7 +129,7 @@ impl Admin {
             *<CreateTopicsRequest as Message>::VERSIONS.start()
         };
         let response = self
-            .ask_controller(needs, &request, |response: &CreateTopicsResponse| {
+            .send_to_controller(needs, &request, |response: &CreateTopicsResponse| {
                 response.topics.iter().map(|topic| topic.error_code).collect()
             })
             .await?;
@@ -149,7 +149,7 @@ impl Admin {
         };
         let build = |version| deletion(version, topics, self.request_timeout_ms());
         let least = if by_id { TOPIC_IDS_FROM } else { 0 };
-        let response = self.ask_controller_versioned(least, &build, codes).await?;
+        let response = self.send_to_controller_versioned(least, &build, codes).await?;
         let results = response
             .responses
             .into_iter()
@@ -176,7 +176,7 @@ impl Admin {
             ..CreatePartitionsRequest::default()
         };
         let response = self
-            .ask_controller(0, &request, |response: &CreatePartitionsResponse| {
+            .send_to_controller(0, &request, |response: &CreatePartitionsResponse| {
                 response.results.iter().map(|topic| topic.error_code).collect()
             })
             .await?;

@@ -10,7 +10,7 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, Message};
 
 use super::Admin;
-use super::routing::{is_about_coordinator, refused_lookup};
+use super::routing::{explain_lookup_error, is_about_coordinator};
 use crate::cluster::{Cluster, Target, Topics};
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::{TopicPartition, by_topic};
@@ -117,7 +117,7 @@ impl Admin {
                 .cluster()
                 .attempt(&target, &versions, &|_| request.clone(), None)
                 .await
-                .map_err(|error| refused_lookup(&target, error));
+                .map_err(|error| explain_lookup_error(&target, error));
             let checked = attempt.and_then(|(response, _)| {
                 let state = response
                     .transaction_states
@@ -158,7 +158,8 @@ impl Admin {
     /// Writes an abort marker directly to the partition leader, bypassing the coordinator.
     pub async fn abort_transaction(&self, abort: &TransactionToAbort) -> Result<(), Error> {
         let question = (abort.partition.clone(), abort.clone());
-        let answers = self.ask_leaders("WriteTxnMarkers", vec![question], abort_at_leader).await?;
+        let answers =
+            self.send_to_leaders("WriteTxnMarkers", vec![question], abort_at_leader).await?;
         for (_, answer) in answers {
             answer?;
         }

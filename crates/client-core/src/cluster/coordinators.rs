@@ -10,7 +10,7 @@ use super::{Cluster, Node, Target};
 use crate::error::{ApiError, Error};
 
 /// Maximum number of cached coordinators. The cache is cleared when it is full.
-const REMEMBERED_MAX: usize = 10_000;
+const CACHED_COORDINATORS_MAX: usize = 10_000;
 
 /// The first version with several keys in a request (KIP-699).
 const BATCHED_FROM: i16 = 4;
@@ -35,7 +35,7 @@ impl Coordinators {
 
     fn remember(&self, target: &Target, node: Node) {
         let mut known = self.known.lock();
-        if known.len() >= REMEMBERED_MAX {
+        if known.len() >= CACHED_COORDINATORS_MAX {
             known.clear();
         }
         known.insert(target.clone(), node);
@@ -56,7 +56,7 @@ impl Cluster {
         if let Some(node) = self.inner.coordinators.get(target) {
             return Ok(node);
         }
-        let (response, version) = self.ask_any(&|version| find(version, key_type, key)).await?;
+        let (response, version) = self.send_to_any(&|version| find(version, key_type, key)).await?;
         let node = found(response, version, key)?;
         self.inner.coordinators.remember(target, node.clone());
         Ok(node)

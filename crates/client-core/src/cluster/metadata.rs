@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_name_their_topics() {
+    fn errors_name_their_topics() {
         let mut image = MetadataImage::default();
         let invalid = ErrorCode::InvalidTopicException.code();
         let secret = ErrorCode::TopicAuthorizationFailed.code();

@@ -23,9 +23,9 @@ use crate::topic_partition::TopicPartition;
 const IDS_VERSION: i16 = 12;
 
 /// Maximum number of additional brokers to query when a broker's metadata may be stale.
-const FURTHER_BROKERS_MAX: usize = 8;
+const EXTRA_BROKERS_MAX: usize = 8;
 /// Timeout for the additional brokers. Responses from a majority of them are enough.
-const FURTHER_ANSWERS_TIMEOUT: Duration = Duration::from_secs(2);
+const EXTRA_RESPONSES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// `EndpointType` code of controllers.
 pub(crate) const CONTROLLERS: i8 = 2;
@@ -71,14 +71,14 @@ impl Cluster {
     }
 
     /// Returns metadata for recently created topics. Brokers learn of a new topic at different
-    /// times, so this retries unknown topics for up to `patience`. Topics that are still unknown
+    /// times, so this retries unknown topics for up to `max_wait`. Topics that are still unknown
     /// after that are missing from the result.
     pub async fn metadata_once_known(
         &self,
         topics: &[&str],
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<Arc<MetadataImage>, Error> {
-        let mut retry = self.wait_within("Metadata", patience);
+        let mut retry = self.wait_within("Metadata", max_wait);
         let mut image = self.metadata_of(topics).await?;
         while let Some(missing) = topics.iter().find(|topic| image.partitions_of(topic).is_empty())
         {
@@ -166,7 +166,7 @@ impl Cluster {
 
     async fn fetch_metadata(&self, topics: Topics<'_>) -> Result<MetadataResponse, Error> {
         let response = match (self.inner.config.asks_controllers(), topics) {
-            (false, _) => self.ask_any(&|version| request(version, topics)).await?.0,
+            (false, _) => self.send_to_any(&|version| request(version, topics)).await?.0,
             (true, Topics::None) => self.fetch_controllers().await?,
             (true, _) => return Err(not_for_controllers()),
         };
@@ -188,7 +188,7 @@ impl Cluster {
             endpoint_type: CONTROLLERS,
             ..DescribeClusterRequest::default()
         };
-        let (response, _) = self.ask_any(&|_| request.clone()).await?;
+        let (response, _) = self.send_to_any(&|_| request.clone()).await?;
         ApiError::check(response.error_code, response.error_message)?;
         if response.endpoint_type != CONTROLLERS {
             let message = format!(
@@ -295,7 +295,7 @@ impl Cluster {
     ) -> Arc<MetadataImage> {
         let mut newest = self.adopt(first, topics);
         let mut further: Vec<i32> = newest.nodes.keys().copied().collect();
-        while further.len() > FURTHER_BROKERS_MAX {
+        while further.len() > EXTRA_BROKERS_MAX {
             let drawn = self.inner.random.below(further.len() as u64);
             further.swap_remove(usize::try_from(drawn).expect("an index"));
         }
@@ -309,11 +309,11 @@ impl Cluster {
             let requests = Arc::clone(&requests);
             asked.spawn(async move {
                 let build = |version| requests[(version - versions.start()) as usize].clone();
-                cluster.attempt(&node, &versions, &build, Some(FURTHER_ANSWERS_TIMEOUT)).await
+                cluster.attempt(&node, &versions, &build, Some(EXTRA_RESPONSES_TIMEOUT)).await
             });
         }
         let mut responses = Vec::new();
-        let _ = timeout(FURTHER_ANSWERS_TIMEOUT, async {
+        let _ = timeout(EXTRA_RESPONSES_TIMEOUT, async {
             while let Some(answered) = asked.join_next().await {
                 let Ok(Ok((response, _))) = answered else { continue };
                 let is_good = response.error_code == 0 && !response.brokers.is_empty();

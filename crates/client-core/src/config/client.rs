@@ -246,7 +246,7 @@ mod tests {
     use crate::config::keys;
 
     #[test]
-    fn controllers_take_the_place_of_brokers() {
+    fn bootstrap_controllers_replace_bootstrap_servers() {
         let read = |pairs: &[(&str, &str)]| {
             let values = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
             ClientConfig::from_properties(&values.collect()).map(|configured| configured.config)
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_of_kafka_are_ours_and_give_no_warning() {
+    fn defaults_match_kafka_and_cause_no_warning() {
         let mut values = keys::defaults(keys::ADMIN);
         values.insert("bootstrap.servers".to_owned(), "a:1".to_owned());
         let configured = ClientConfig::from_properties(&values).expect("valid");
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn security_is_read_by_the_names_of_java() {
+    fn security_settings_use_java_names() {
         let read = |pairs: &[(&str, &str)]| {
             let pairs = pairs.iter().chain(&[("bootstrap.servers", "a:1")]);
             let values = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));

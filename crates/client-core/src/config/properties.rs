@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_the_words_of_kafka() {
+    fn invalid_config_returns_kafkas_error_messages() {
         let values = map(&[
             ("linger.ms", "soon"),
             ("batch.size", "4000000000"),
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_without_effect_become_warnings() {
+    fn settings_without_effect_cause_warnings() {
         let without_effect = |key: &str, reason| Warning::NoEffect { key: key.to_owned(), reason };
         let string = "org.apache.kafka.common.serialization.StringSerializer";
         // key, value, warning

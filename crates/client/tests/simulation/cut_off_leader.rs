@@ -40,7 +40,7 @@ async fn stale_client(simulated: &Arc<SimulatedCluster>, config: &ConsumerConfig
 }
 
 #[test]
-fn ends_come_from_the_successor_of_a_leader_that_is_cut_off() {
+fn end_offsets_come_from_the_successor_of_an_isolated_leader() {
     for seed in 0..20 {
         let simulated = three_brokers(seed);
         let end = in_virtual_time(async {
@@ -60,7 +60,7 @@ fn ends_come_from_the_successor_of_a_leader_that_is_cut_off() {
 }
 
 #[test]
-fn consumer_does_not_go_back_at_a_leader_that_is_cut_off() {
+fn consumer_does_not_rewind_on_an_isolated_leader() {
     for seed in 0..20 {
         let simulated = three_brokers(seed);
         in_virtual_time(async {
@@ -78,7 +78,7 @@ fn consumer_does_not_go_back_at_a_leader_that_is_cut_off() {
 }
 
 #[test]
-fn committed_offset_of_a_later_epoch_is_not_taken_for_one_beyond_the_end() {
+fn committed_offset_from_a_newer_epoch_is_not_treated_as_out_of_range() {
     for seed in 0..20 {
         let simulated = three_brokers(seed);
         cut_off_leader(&simulated);

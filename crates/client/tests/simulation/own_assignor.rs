@@ -18,12 +18,12 @@ use crate::network::connect;
 
 /// Assigns each member the partition numbers that it requests in its user data.
 #[derive(Default)]
-struct Wishes {
-    wish: Arc<Mutex<&'static str>>,
+struct RequestedPartitionsAssignor {
+    requested_partitions: Arc<Mutex<&'static str>>,
     log: Arc<Mutex<Vec<String>>>,
 }
 
-impl PartitionAssignor for Wishes {
+impl PartitionAssignor for RequestedPartitionsAssignor {
     fn name(&self) -> &str {
         "wishes"
     }
@@ -34,7 +34,7 @@ impl PartitionAssignor for Wishes {
 
     fn subscription_user_data(&self, topics: &BTreeSet<String>) -> Option<Bytes> {
         assert!(topics.contains(TOPIC));
-        Some(Bytes::from_static(self.wish.lock().as_bytes()))
+        Some(Bytes::from_static(self.requested_partitions.lock().as_bytes()))
     }
 
     fn assign<'a>(
@@ -45,10 +45,13 @@ impl PartitionAssignor for Wishes {
         Box::pin(async move {
             assert_eq!(cluster.metadata().topic(TOPIC).expect("fresh").partitions.len(), 4);
             let assign = |member: AssignorMember| {
-                let wish = member.user_data.expect("a wish");
-                let digits = wish.iter().map(|digit| i32::from(digit - b'0'));
+                let requested_partitions = member.user_data.expect("a wish");
+                let digits = requested_partitions.iter().map(|digit| i32::from(digit - b'0'));
                 let partitions = digits.map(|index| TopicPartition::new(TOPIC, index)).collect();
-                (member.member_id, AssignedPartitions { partitions, user_data: Some(wish) })
+                (
+                    member.member_id,
+                    AssignedPartitions { partitions, user_data: Some(requested_partitions) },
+                )
             };
             Ok(members.into_iter().map(assign).collect())
         })
@@ -111,9 +114,12 @@ fn user_data_travels_to_the_leader_and_back() {
         let simulated = simulated();
         let log = Arc::new(Mutex::new(Vec::new()));
         let mut consumers: Vec<(Consumer, &[i32])> = Vec::new();
-        for (wish, partitions) in [("30", &[0, 3]), ("12", &[1, 2])] {
-            let log = if wish == "30" { Arc::clone(&log) } else { Arc::default() };
-            let assignor = Wishes { wish: Arc::new(Mutex::new(wish)), log: Arc::clone(&log) };
+        for (requested_partitions, partitions) in [("30", &[0, 3]), ("12", &[1, 2])] {
+            let log = if requested_partitions == "30" { Arc::clone(&log) } else { Arc::default() };
+            let assignor = RequestedPartitionsAssignor {
+                requested_partitions: Arc::new(Mutex::new(requested_partitions)),
+                log: Arc::clone(&log),
+            };
             let mut consumer = over(&simulated).assigned_by(Arc::new(assignor)).expect("classic");
             consumer.subscribe_with_listener([TOPIC], Listener(log)).await.expect("a topic");
             consumers.push((consumer, partitions));
@@ -127,9 +133,12 @@ fn user_data_travels_to_the_leader_and_back() {
 fn assignors_know_the_new_membership_before_partitions_are_revoked() {
     in_virtual_time(async {
         let simulated = simulated();
-        let wish = Arc::new(Mutex::new("012"));
+        let requested_partitions = Arc::new(Mutex::new("012"));
         let log = Arc::new(Mutex::new(Vec::new()));
-        let assignor = Wishes { wish: Arc::clone(&wish), log: Arc::clone(&log) };
+        let assignor = RequestedPartitionsAssignor {
+            requested_partitions: Arc::clone(&requested_partitions),
+            log: Arc::clone(&log),
+        };
         let mut consumer = over(&simulated).assigned_by(Arc::new(assignor)).expect("classic");
         consumer
             .subscribe_with_listener([TOPIC], Listener(Arc::clone(&log)))
@@ -137,7 +146,7 @@ fn assignors_know_the_new_membership_before_partitions_are_revoked() {
             .expect("a topic");
         let mut consumers: [(Consumer, &[i32]); 1] = [(consumer, &[0, 1, 2])];
         settle(&mut consumers).await;
-        *wish.lock() = "2";
+        *requested_partitions.lock() = "2";
         consumers[0].0.enforce_rebalance().expect("a member");
         consumers[0].1 = &[2];
         settle(&mut consumers).await;
@@ -154,7 +163,9 @@ fn group_with_another_assignor_refuses_the_consumer() {
         ranged.subscribe([TOPIC]).await.expect("a topic");
         let mut ranged: [(Consumer, &[i32]); 1] = [(ranged, &[0, 1, 2, 3])];
         settle(&mut ranged).await;
-        let mut own = over(&simulated).assigned_by(Arc::new(Wishes::default())).expect("classic");
+        let mut own = over(&simulated)
+            .assigned_by(Arc::new(RequestedPartitionsAssignor::default()))
+            .expect("classic");
         own.subscribe([TOPIC]).await.expect("a topic");
         let error = own.poll(Duration::from_secs(5)).await.expect_err("refused");
         assert_eq!(error.code(), Some(ErrorCode::InconsistentGroupProtocol));
@@ -166,7 +177,8 @@ fn group_with_another_assignor_refuses_the_consumer() {
 fn consumer_protocol_has_no_client_side_assignors() {
     in_virtual_time(async {
         let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..config() };
-        let made = Consumer::with_assignor(config, Arc::new(Wishes::default()));
+        let made =
+            Consumer::with_assignor(config, Arc::new(RequestedPartitionsAssignor::default()));
         assert!(matches!(made, Err(Error::Misuse { .. })));
     });
 }

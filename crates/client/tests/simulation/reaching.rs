@@ -31,7 +31,7 @@ fn restart(simulated: &SimulatedCluster, node: i32, is_up: bool) {
 
 /// Returns producer configurations with the fewest retries allowed. An idempotent producer needs at
 /// least one.
-fn impatient() -> [ProducerConfig; 2] {
+fn configs_with_fewest_retries() -> [ProducerConfig; 2] {
     [(false, 0), (true, 1)].map(|(idempotence, retries)| {
         let mut config = ProducerConfig { idempotence, ..ProducerConfig::new("n1:9092") };
         config.client.retries = retries;
@@ -51,7 +51,7 @@ async fn deliver(producer: &Producer, value: &'static str) -> Result<i32, Error>
 #[test]
 fn records_wait_for_a_broker_that_restarts_with_few_retries() {
     in_virtual_time(async {
-        for config in impatient() {
+        for config in configs_with_fewest_retries() {
             let simulated = simulated(1, 1);
             let producer = producer(&simulated, &config);
             deliver(&producer, "before").await.expect("written");
@@ -69,7 +69,7 @@ fn records_wait_for_a_broker_that_restarts_with_few_retries() {
 #[test]
 fn records_wait_for_a_broker_that_starts_later_with_few_retries() {
     in_virtual_time(async {
-        for config in impatient() {
+        for config in configs_with_fewest_retries() {
             let simulated = simulated(1, 1);
             restart(&simulated, 1, false);
             let start = async {
@@ -86,7 +86,7 @@ fn records_wait_for_a_broker_that_starts_later_with_few_retries() {
 #[test]
 fn first_record_waits_for_its_topic_without_retries() {
     in_virtual_time(async {
-        for config in impatient() {
+        for config in configs_with_fewest_retries() {
             let simulated = simulated(1, 0);
             let create = async {
                 pass(Duration::from_secs(3)).await;
@@ -160,14 +160,14 @@ fn new_topic_is_found_once_a_broker_knows_it() {
         let simulated = simulated(3, 1);
         simulated.state.lock().unaware = [1, 2, 3].into();
         let cluster = connect(&simulated, &ClientConfig::new("n1:9092"));
-        let patience = Duration::from_secs(5);
-        let found = cluster.metadata_once_known(&[TOPIC], patience).await.expect("an answer");
+        let timeout = Duration::from_secs(5);
+        let found = cluster.metadata_once_known(&[TOPIC], timeout).await.expect("an answer");
         assert!(found.topic(TOPIC).is_none());
         let hear = async {
             pass(Duration::from_secs(3)).await;
             simulated.state.lock().unaware.clear();
         };
-        let (found, ()) = tokio::join!(cluster.metadata_once_known(&[TOPIC], patience), hear);
+        let (found, ()) = tokio::join!(cluster.metadata_once_known(&[TOPIC], timeout), hear);
         assert_eq!(found.expect("an answer").partitions_of(TOPIC).len(), 1);
     });
 }

@@ -29,16 +29,16 @@ pub const REJECT: i8 = 3;
 pub const RENEW: i8 = 4;
 
 /// Partition and offset.
-pub type Place = (i32, i64);
+pub type PartitionOffset = (i32, i64);
 
 #[derive(Default)]
 pub struct ShareGroup {
     /// Assigned partitions by member.
     members: HashMap<String, Vec<i32>>,
     sessions: HashMap<(i32, String), Session>,
-    locks: HashMap<Place, Lock>,
+    locks: HashMap<PartitionOffset, Lock>,
     /// The final acknowledgement of each offset.
-    pub finished: HashMap<Place, i8>,
+    pub finished: HashMap<PartitionOffset, i8>,
 }
 
 struct Session {
@@ -149,7 +149,7 @@ fn fetch_now(
             .collect();
         if !given.is_empty() {
             data.acknowledge_error_code =
-                take_in(state, (node, member), index, &given, false).code();
+                apply_acknowledgements(state, (node, member), index, &given, false).code();
         }
         if state.partitions[index as usize].leader == Some(node) {
             acquire(state, member, &mut data, &mut left, request.share_acquire_mode == 1)
@@ -180,7 +180,13 @@ pub fn acknowledge(
             .map(|batch| (batch.first_offset, batch.last_offset, batch.acknowledge_types[0]))
             .collect();
         let partition_index = partition.partition_index;
-        let code = take_in(state, (node, member), partition_index, &given, request.is_renew_ack);
+        let code = apply_acknowledgements(
+            state,
+            (node, member),
+            partition_index,
+            &given,
+            request.is_renew_ack,
+        );
         let error_code = code.code();
         share_acknowledge_response::PartitionData {
             partition_index,
@@ -220,7 +226,7 @@ fn advance<'a>(
 }
 
 /// Applies a partition's acknowledgements atomically.
-fn take_in(
+fn apply_acknowledgements(
     state: &mut State,
     (node, member): (i32, &str),
     index: i32,
@@ -256,7 +262,7 @@ fn take_in(
     ErrorCode::None
 }
 
-fn holder(state: &State, place: Place) -> Option<&str> {
+fn holder(state: &State, place: PartitionOffset) -> Option<&str> {
     let lock = state.share_group.locks.get(&place)?;
     let is_current = lock.leader_epoch == state.partitions[place.0 as usize].leader_epoch;
     (is_current && Instant::now() < lock.until).then_some(lock.member.as_str())

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::cluster::{Damage, Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, pass};
 use crate::network::connect;
-use crate::share_group::{ACCEPT, GAP, Place, REJECT, RELEASE, RENEW, is_control};
+use crate::share_group::{ACCEPT, GAP, PartitionOffset, REJECT, RELEASE, RENEW, is_control};
 
 /// Virtual time that the group has to finish every record after the last fault.
 const RECOVERY: Duration = Duration::from_mins(2);
@@ -24,7 +24,7 @@ struct Worker {
     simulated: Arc<SimulatedCluster>,
     config: ShareConsumerConfig,
     /// Every acknowledgement that the application has made.
-    decided: Arc<Mutex<HashSet<(Place, i8)>>>,
+    decided: Arc<Mutex<HashSet<(PartitionOffset, i8)>>>,
     faults_end: Instant,
 }
 

@@ -9,7 +9,7 @@ use crate::cluster::{Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time}
 use crate::network::connect;
 
 #[test]
-fn topic_policy_decides_also_for_an_offset_that_the_log_has_no_more() {
+fn topic_reset_policy_applies_to_out_of_range_offsets() {
     let simulated = Arc::new(SimulatedCluster::new(Dice::new(1), 1, 1, FaultRates::default()));
     let append = |count, log_start| {
         let mut state = simulated.state.lock();

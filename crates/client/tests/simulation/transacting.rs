@@ -11,7 +11,7 @@ use crate::cluster::{Damage, Dice, FaultRates, SimulatedCluster, TOPIC, in_virtu
 use crate::network::connect;
 
 /// Virtual time within which every call must complete or time out.
-const PATIENCE: Duration = Duration::from_mins(10);
+const CALL_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Runs the simulation for one seed and returns the violations found.
 pub fn simulate_seed(seed: u64) -> Vec<String> {
@@ -66,7 +66,7 @@ async fn simulate(dice: Dice) -> Vec<String> {
         }
     }
     let mut findings: Vec<String> = outcome.err().into_iter().collect();
-    if timeout(PATIENCE, run.producer.close(Duration::from_mins(1))).await.is_err() {
+    if timeout(CALL_TIMEOUT, run.producer.close(Duration::from_mins(1))).await.is_err() {
         findings.push("close does not end".to_owned());
     }
     let mut state = simulated.state.lock();
@@ -94,9 +94,9 @@ macro_rules! until_known {
     ($what:literal, $call:expr) => {{
         let begun = Instant::now();
         loop {
-            match timeout(PATIENCE, $call).await {
+            match timeout(CALL_TIMEOUT, $call).await {
                 Ok(Err(error @ Error::Timeout { .. })) => {
-                    if begun.elapsed() > PATIENCE {
+                    if begun.elapsed() > CALL_TIMEOUT {
                         return Err(format!("{} does not end: {error}", $what));
                     }
                 }

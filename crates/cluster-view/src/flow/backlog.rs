@@ -5,7 +5,7 @@ use ottla_client::cluster::Topics;
 use ottla_client::{Admin, Error};
 
 use crate::groups::{self, Position};
-use crate::patience::within;
+use crate::timeouts::within;
 use crate::topics::{led_partitions, offsets};
 
 /// Returns a group's positions in all partitions of `topics`.

@@ -14,8 +14,8 @@ use ottla_client::{Admin, ConsumerRecord, Error, ErrorCode};
 
 use super::Flow;
 use crate::figures::{count, counted};
-use crate::patience::within;
 use crate::records::{Cursor, Search, Source, Start};
+use crate::timeouts::within;
 
 /// Limits on topics searched, records read per topic, and matches per topic.
 const TOPICS_MAX: usize = 4;

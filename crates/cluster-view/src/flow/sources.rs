@@ -9,9 +9,9 @@ use tokio::time::timeout;
 
 use super::Flow;
 use crate::groups;
-use crate::patience::PATIENCE;
 use crate::services::connect::{self, Connector};
 use crate::services::{Service, ServiceError, ServiceKind, Services, sql};
+use crate::timeouts::WAIT_TIMEOUT;
 
 /// Maximum number of concurrent requests to a worker.
 const REQUESTS_MAX: usize = 8;
@@ -47,7 +47,7 @@ async fn answer<T: Default>(
     asking: Option<impl Future<Output = Result<T, ServiceError>>>,
 ) -> Result<T, String> {
     let Some(asking) = asking else { return Ok(T::default()) };
-    match timeout(PATIENCE, asking).await {
+    match timeout(WAIT_TIMEOUT, asking).await {
         // The worker's address has a default, and most clusters have no worker.
         Ok(Err(ServiceError::Away {
             kind: ServiceKind::Connect,

@@ -3,61 +3,69 @@
 
 use ottla_client::TopicPartition;
 
-use super::{Neighbour, NeighbourKind};
+use super::{Neighbor, NeighborKind};
 use crate::services::connect::FailedRecords;
 use crate::services::sql::PassedOver;
 
 /// The status of a record for one reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum RecordStatus {
     /// The reader has committed an offset past the record. Its latest commit was at
     /// `committed_at_ms`.
     Read { committed_at_ms: Option<i64> },
     /// The reader has `before` records to read first, which takes `in_ms` at its rate.
     Waits { before: i64, in_ms: Option<i64> },
     /// A sink failed on the record, or on a batch that contains it.
-    Failed { cause: String, is_alone: bool },
+    Failed { cause: String, is_single_record: bool },
     /// A query skipped the record.
     PassedOver { reason: String },
     /// The reader has no committed offset in the record's partition.
     Unknown,
 }
 
-impl Neighbour {
+impl Neighbor {
     /// Returns the status of a record for this reader.
     #[must_use]
-    pub fn fate(&self, partition: &TopicPartition, offset: i64, passed: &[PassedOver]) -> Fate {
+    pub fn fate(
+        &self,
+        partition: &TopicPartition,
+        offset: i64,
+        passed: &[PassedOver],
+    ) -> RecordStatus {
         let has_it = |records: &FailedRecords| {
             *records.topic == *partition.topic
                 && records.partition == partition.partition
                 && records.offsets.contains(&offset)
         };
         if let Some(failure) = self.failures.iter().find(|one| one.records.iter().any(has_it)) {
-            return Fate::Failed {
+            return RecordStatus::Failed {
                 cause: failure.cause.clone(),
-                is_alone: failure.is_of_one_record(),
+                is_single_record: failure.is_of_one_record(),
             };
         }
         let is_it = |entry: &&PassedOver| {
-            self.kind == NeighbourKind::Query
+            self.kind == NeighborKind::Query
                 && entry.query == self.name
                 && entry.record.as_ref().is_some_and(|(key, at)| key == partition && *at == offset)
         };
         if let Some(entry) = passed.iter().find(is_it) {
-            return Fate::PassedOver { reason: entry.reason.clone() };
+            return RecordStatus::PassedOver { reason: entry.reason.clone() };
         }
         let position = self.positions.iter().find(|position| position.partition == *partition);
         let Some((position, committed)) = position.and_then(|one| Some((one, one.committed?)))
         else {
-            return Fate::Unknown;
+            return RecordStatus::Unknown;
         };
         if committed > offset {
-            return Fate::Read { committed_at_ms: position.committed_at_ms };
+            return RecordStatus::Read { committed_at_ms: position.committed_at_ms };
         }
         let before =
             (offset - committed.max(position.log.as_ref().map_or(0, |log| log.start))).max(0);
         let rate = position.read_rate.filter(|rate| *rate > 0.0 && !self.has_failed);
-        Fate::Waits { before, in_ms: rate.map(|rate| (before as f64 / rate * 1000.0) as i64) }
+        RecordStatus::Waits {
+            before,
+            in_ms: rate.map(|rate| (before as f64 / rate * 1000.0) as i64),
+        }
     }
 }
 
@@ -73,22 +81,22 @@ mod tests {
         let position =
             Position { committed: Some(10), read_rate: Some(2.0), ..Position::new(zero.clone()) };
         let records = vec![FailedRecords { topic: "t".to_owned(), partition: 0, offsets: 12..=13 }];
-        let reader = Neighbour {
+        let reader = Neighbor {
             positions: vec![position],
             failures: vec![Failure { cause: "no".to_owned(), records, trace: String::new() }],
-            ..Neighbour::new(NeighbourKind::Query, "Q", "")
+            ..Neighbor::new(NeighborKind::Query, "Q", "")
         };
         let record = Some((zero.clone(), 3));
         let passed =
             [PassedOver { query: "Q".to_owned(), time_ms: 0, reason: "bad".to_owned(), record }];
         let expected = [
-            Fate::PassedOver { reason: "bad".to_owned() },
-            Fate::Read { committed_at_ms: None },
-            Fate::Waits { before: 0, in_ms: Some(0) },
-            Fate::Failed { cause: "no".to_owned(), is_alone: false },
-            Fate::Waits { before: 4, in_ms: Some(2000) },
+            RecordStatus::PassedOver { reason: "bad".to_owned() },
+            RecordStatus::Read { committed_at_ms: None },
+            RecordStatus::Waits { before: 0, in_ms: Some(0) },
+            RecordStatus::Failed { cause: "no".to_owned(), is_single_record: false },
+            RecordStatus::Waits { before: 4, in_ms: Some(2000) },
         ];
         assert_eq!([3, 9, 10, 13, 14].map(|offset| reader.fate(&zero, offset, &passed)), expected);
-        assert_eq!(reader.fate(&one, 12, &passed), Fate::Unknown);
+        assert_eq!(reader.fate(&one, 12, &passed), RecordStatus::Unknown);
     }
 }

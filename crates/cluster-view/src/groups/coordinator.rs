@@ -14,7 +14,7 @@ use ottla_client::{ApiError, Cluster, Error, ErrorCode, Target, TopicPartition};
 
 use super::group::{Group, GroupKind, Position};
 use super::members;
-use crate::patience::{PATIENCE, within};
+use crate::timeouts::{WAIT_TIMEOUT, within};
 
 /// Maximum groups per request, small enough for a busy broker to describe before the timeout.
 const BATCH_MAX: usize = 250;
@@ -49,7 +49,7 @@ pub(super) async fn groups(
 }
 
 async fn list(cluster: &Cluster, broker: i32) -> Result<Vec<ListedGroup>, Error> {
-    let mut retry = cluster.retry_within("ListGroups", PATIENCE);
+    let mut retry = cluster.retry_within("ListGroups", WAIT_TIMEOUT);
     loop {
         let response = cluster.call(broker, &ListGroupsRequest::default()).await?;
         match ApiError::check(response.error_code, None) {

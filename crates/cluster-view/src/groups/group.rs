@@ -91,11 +91,11 @@ pub struct Position {
 /// How lag is changing, in records per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Trend {
-    KeepsUp,
-    FallsBack(f64),
-    CatchesUp(f64),
+    KeepingUp,
+    FallingBehind(f64),
+    CatchingUp(f64),
     /// There is lag, but no records are being read or written.
-    Stands,
+    Stalled,
 }
 
 impl GroupKind {
@@ -242,15 +242,15 @@ impl Trend {
         let growth = written - read;
         let noise = written * TREND_SHARE_MIN;
         Some(if lag <= written.min(read) * COMMIT_INTERVAL_MAX_SECONDS {
-            Self::KeepsUp
+            Self::KeepingUp
         } else if growth > noise {
-            Self::FallsBack(growth)
+            Self::FallingBehind(growth)
         } else if -growth > noise {
-            Self::CatchesUp(-growth)
+            Self::CatchingUp(-growth)
         } else if read > 0.0 {
-            Self::KeepsUp
+            Self::KeepingUp
         } else {
-            Self::Stands
+            Self::Stalled
         })
     }
 }
@@ -288,12 +288,12 @@ mod tests {
                 ..position(0, 0..lag)
             }])
         };
-        assert_eq!(trend(500, 70.0, 100.0), Some(Trend::KeepsUp));
-        assert_eq!(trend(50_000, 95.0, 100.0), Some(Trend::KeepsUp));
-        assert_eq!(trend(50_000, 70.0, 100.0), Some(Trend::FallsBack(30.0)));
-        assert_eq!(trend(50_000, 150.0, 100.0), Some(Trend::CatchesUp(50.0)));
-        assert_eq!(trend(7, 0.0, 0.0), Some(Trend::Stands));
-        assert_eq!(trend(0, 0.0, 0.0), Some(Trend::KeepsUp));
+        assert_eq!(trend(500, 70.0, 100.0), Some(Trend::KeepingUp));
+        assert_eq!(trend(50_000, 95.0, 100.0), Some(Trend::KeepingUp));
+        assert_eq!(trend(50_000, 70.0, 100.0), Some(Trend::FallingBehind(30.0)));
+        assert_eq!(trend(50_000, 150.0, 100.0), Some(Trend::CatchingUp(50.0)));
+        assert_eq!(trend(7, 0.0, 0.0), Some(Trend::Stalled));
+        assert_eq!(trend(0, 0.0, 0.0), Some(Trend::KeepingUp));
         assert_eq!(Trend::of(&[position(0, 0..9)]), None);
     }
 }

@@ -10,7 +10,7 @@ use ottla_client::cluster::Topics;
 use ottla_client::{Admin, TopicPartition};
 
 use super::group::{Group, Position};
-use crate::patience::{list_offsets, within};
+use crate::timeouts::{list_offsets, within};
 use crate::{topics, traffic};
 
 /// Bounds of the search for a record's age: one second to thirty years.

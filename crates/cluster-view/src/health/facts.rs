@@ -47,7 +47,7 @@ pub struct Facts {
     pub connectors: Vec<Connector>,
     pub queries: Vec<Query>,
     /// Records that queries skipped recently, by query ID.
-    pub(super) passed_over: BTreeMap<String, PassedRecords>,
+    pub(super) passed_over: BTreeMap<String, SkippedRecords>,
     pub(super) events: Vec<Event>,
     /// Background jobs that keep failing, by name and node.
     pub(super) failing_jobs: BTreeMap<(String, i32), JobFailure>,
@@ -77,7 +77,7 @@ pub(super) struct Deletion {
 
 /// Records that one query skipped.
 #[derive(Clone, Debug, Default)]
-pub(super) struct PassedRecords {
+pub(super) struct SkippedRecords {
     pub(super) count: usize,
     /// Why the most recent record was skipped.
     pub(super) reason: String,

@@ -17,14 +17,14 @@ use super::facts::{Deletion, Facts, Gap, NodeFacts};
 use super::{Sources, servers};
 use crate::figures::counted;
 use crate::groups::{self, Group};
-use crate::patience::{for_controllers, within};
+use crate::timeouts::{for_controllers, within};
 use crate::topics::led_partitions;
-use crate::traffic::{self, DAY_MS, Untold};
+use crate::traffic::{self, DAY_MS, ReportError};
 use crate::{activity, transactions};
 
 /// Timeout for the first request, which lists all topics and may have to connect and authenticate.
-const CONTACT: Duration = Duration::from_secs(4);
-const CONTACT_PAUSE: Duration = Duration::from_millis(250);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(4);
+const METADATA_BACKOFF: Duration = Duration::from_millis(250);
 /// A deletion is imminent during the last quarter of the retention time, capped at one day.
 const RETENTION_SHARE: i64 = 4;
 const DISKLESS_ENABLE: &str = "ottla.diskless.enable";
@@ -78,17 +78,17 @@ pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts,
 /// Fetches the metadata of all topics. On failure, returns the error of the last attempt, which is
 /// more informative than a timeout.
 async fn metadata(cluster: &Cluster) -> Result<Arc<MetadataImage>, Error> {
-    let deadline = Instant::now() + CONTACT;
-    let timeout_ms = CONTACT.as_secs() * 1000;
+    let deadline = Instant::now() + METADATA_TIMEOUT;
+    let timeout_ms = METADATA_TIMEOUT.as_secs() * 1000;
     let mut last = Error::Timeout { operation: "Metadata".to_owned(), timeout_ms, last: None };
     while let Ok(answer) = timeout_at(deadline, cluster.refresh_once(Topics::All)).await {
         match answer {
-            Err(error) if error.is_retriable() && Instant::now() + CONTACT_PAUSE < deadline => {
+            Err(error) if error.is_retriable() && Instant::now() + METADATA_BACKOFF < deadline => {
                 last = error
             }
             answer => return answer,
         }
-        sleep(CONTACT_PAUSE).await;
+        sleep(METADATA_BACKOFF).await;
     }
     Err(last)
 }
@@ -119,7 +119,7 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
         let part = "rates, trends and certificates";
         match report {
             Ok(report) => node.report = Some(report),
-            Err(Untold::Away(reason)) => node.silence = Some(reason),
+            Err(ReportError::Away(reason)) => node.silence = Some(reason),
             Err(untold) => facts.gaps.push(Gap::limit(part, untold)),
         }
         match directories

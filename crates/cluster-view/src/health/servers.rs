@@ -6,14 +6,14 @@ use ottla_http_client::HttpError;
 use tokio::time::timeout;
 
 use super::Sources;
-use super::facts::{Facts, Gap, PassedRecords};
-use crate::patience::PATIENCE;
+use super::facts::{Facts, Gap, SkippedRecords};
 use crate::services::sql::{self, Catalog};
 use crate::services::{Service, ServiceError, ServiceKind, connect};
+use crate::timeouts::WAIT_TIMEOUT;
 use crate::traffic::MINUTE_MS;
 
 /// Skipped records older than this are not reported.
-const PASSED_AGE_MS_MAX: i64 = 60 * MINUTE_MS;
+const SKIPPED_AGE_MS_MAX: i64 = 60 * MINUTE_MS;
 const CONNECTORS: &str = "connectors";
 
 /// Adds connectors and queries. Returns false if there is no worker to ask.
@@ -33,7 +33,7 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
     }
     match catalog {
         Some(Ok(catalog)) => {
-            if let Err(error) = add_passed_records(admin, sources, &catalog, facts).await {
+            if let Err(error) = add_skipped_records(admin, sources, &catalog, facts).await {
                 // Skipped records are only informational, so failing to read them is not a fault.
                 facts.gaps.push(Gap {
                     is_fault: false,
@@ -68,7 +68,7 @@ async fn ask<T>(
 ) -> Option<Result<T, Gap>> {
     let (service, answer) = question?;
     let is_optional = sources.optional.contains(&service.kind());
-    let (reason, is_fault) = match timeout(PATIENCE, answer).await {
+    let (reason, is_fault) = match timeout(WAIT_TIMEOUT, answer).await {
         Ok(Ok(answer)) => return Some(Ok(answer)),
         Ok(Err(ServiceError::Away { source: HttpError::Connect { .. }, .. })) if is_optional => {
             return None;
@@ -77,9 +77,10 @@ async fn ask<T>(
             (error.to_string(), sources.has_logins)
         }
         Ok(Err(error)) => (error.to_string(), true),
-        Err(_) => {
-            (format!("{} did not respond within {} s", service.kind(), PATIENCE.as_secs()), true)
-        }
+        Err(_) => (
+            format!("{} did not respond within {} s", service.kind(), WAIT_TIMEOUT.as_secs()),
+            true,
+        ),
     };
     // An unrelated program may be listening at a default address.
     Some(Err(Gap {
@@ -88,7 +89,7 @@ async fn ask<T>(
     }))
 }
 
-async fn add_passed_records(
+async fn add_skipped_records(
     admin: &Admin,
     sources: &Sources<'_>,
     catalog: &Catalog,
@@ -98,9 +99,9 @@ async fn add_passed_records(
         return Ok(());
     }
     let entries = sql::passed_over(admin, sources.client, catalog).await?.unwrap_or_default();
-    let since_ms = facts.now_ms - PASSED_AGE_MS_MAX;
+    let since_ms = facts.now_ms - SKIPPED_AGE_MS_MAX;
     for entry in entries.into_iter().filter(|entry| entry.time_ms > since_ms) {
-        let latest = PassedRecords { count: 0, reason: entry.reason, record: entry.record };
+        let latest = SkippedRecords { count: 0, reason: entry.reason, record: entry.record };
         facts.passed_over.entry(entry.query).or_insert(latest).count += 1;
     }
     Ok(())

@@ -60,11 +60,11 @@ impl Failures {
 
 /// A login throttle that tracks recent failures.
 #[derive(Debug, Default)]
-pub struct Brake {
+pub struct LoginThrottle {
     failures: HashMap<Source, Failures>,
 }
 
-impl Brake {
+impl LoginThrottle {
     /// Checks whether a user or address must still wait, without counting an attempt. A caller that
     /// caches correct passwords must call this first, or its response would reveal a correct guess
     /// during the backoff.
@@ -78,7 +78,7 @@ impl Brake {
         pauses.max().filter(|pause| !pause.is_zero()).map_or(Ok(()), Err)
     }
 
-    /// Admits a login attempt. The attempt counts as failed until [`Brake::forgive`] is called, so
+    /// Admits a login attempt. The attempt counts as failed until [`LoginThrottle::forgive`] is called, so
     /// that concurrent guesses gain nothing.
     ///
     /// # Errors
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn pauses_of_a_user_double_from_any_address_until_a_login_succeeds() {
-        let mut brake = Brake::default();
+        let mut brake = LoginThrottle::default();
         let now = Instant::now();
         for last in 0..5 {
             assert_eq!(brake.admit("ann", address(last), now), Ok(()));
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn successful_login_does_not_restart_the_pause_of_its_address() {
-        let mut brake = Brake::default();
+        let mut brake = LoginThrottle::default();
         let now = Instant::now();
         for user in 0..FREE_FAILURES_OF_ADDRESS {
             assert_eq!(brake.admit(&user.to_string(), address(1), now), Ok(()));
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn occasional_failures_from_one_address_never_add_up() {
-        let mut brake = Brake::default();
+        let mut brake = LoginThrottle::default();
         let mut now = Instant::now();
         for user in 0..10 * FREE_FAILURES_OF_ADDRESS {
             now += DECAY_INTERVAL;
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn an_address_that_tries_many_names_is_slowed_and_later_forgotten() {
-        let mut brake = Brake::default();
+        let mut brake = LoginThrottle::default();
         let now = Instant::now();
         for user in 0..FREE_FAILURES_OF_ADDRESS {
             assert_eq!(brake.admit(&user.to_string(), address(1), now), Ok(()));

@@ -1,6 +1,6 @@
 //! Makes a throttled login wait for the logins in progress before it is rejected.
 //!
-//! The [`Brake`](super::Brake) counts a login in progress as failed, so that parallel guesses gain
+//! The [`LoginThrottle`](super::Brake) counts a login in progress as failed, so that parallel guesses gain
 //! nothing. A throttled login therefore waits while its user or address has logins in progress, and
 //! checks the throttle again whenever one finishes. Only the throttle admits a login, so waiting
 //! allows no more guesses than retrying does.
@@ -26,7 +26,7 @@ pub struct PendingLogins {
     waiters: Semaphore,
 }
 
-/// A login in progress. Drop it after reporting the outcome to the `Brake`.
+/// A login in progress. Drop it after reporting the outcome to the `LoginThrottle`.
 #[derive(Debug)]
 pub struct PendingLogin<'a> {
     logins: &'a PendingLogins,
@@ -44,7 +44,7 @@ impl Default for PendingLogins {
 }
 
 impl PendingLogins {
-    /// Begins a login as soon as `ask_brake` allows it, and also returns the result of `ask_brake`.
+    /// Begins a login as soon as `check_throttle` allows it, and also returns the result of `check_throttle`.
     ///
     /// # Errors
     /// Returns the backoff if no login in progress can lift it, if the wait times out, or if too
@@ -53,7 +53,7 @@ impl PendingLogins {
         &self,
         user: &str,
         address: IpAddr,
-        mut ask_brake: impl FnMut() -> Result<T, Duration>,
+        mut check_throttle: impl FnMut() -> Result<T, Duration>,
     ) -> Result<(PendingLogin<'_>, T), Duration> {
         let sources = sources(user, address).map(|(source, _)| source);
         let deadline = Instant::now() + WAIT_MAX;
@@ -62,7 +62,7 @@ impl PendingLogins {
             let ended = self.ended.notified();
             let pause = {
                 let mut counts = self.counts();
-                match ask_brake() {
+                match check_throttle() {
                     Ok(value) => {
                         for source in &sources {
                             *counts.entry(source.clone()).or_default() += 1;
@@ -108,14 +108,14 @@ mod tests {
     use futures_util::future::join_all;
 
     use super::*;
-    use crate::logins::Brake;
+    use crate::logins::LoginThrottle;
 
     const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
     /// Starts 50 logins of one user at once, and returns how many of them had their password checked.
     async fn checked_logins(is_correct: bool) -> usize {
         let logins = &PendingLogins::default();
-        let brake = &RefCell::new(Brake::default());
+        let brake = &RefCell::new(LoginThrottle::default());
         let now = std::time::Instant::now();
         let attempts = (0..50).map(|_| async move {
             let admit = || brake.borrow_mut().admit("ann", ADDRESS, now);

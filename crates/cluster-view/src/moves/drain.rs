@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::TopicPartition;
 
-use super::{Obstacle, Partition, Placement, Plan, Progress};
+use super::{Partition, Placement, Plan, Progress, ReassignmentError};
 
 /// Number of idle polls before an empty broker is considered drained, and before another round is
 /// planned for its remaining replicas.
-const LOOKS_UNTIL_DONE: u32 = 2;
-const LOOKS_UNTIL_PLANNED: u32 = 6;
+const POLLS_UNTIL_DONE: u32 = 2;
+const POLLS_UNTIL_PLANNED: u32 = 6;
 
 /// A drain of one broker.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub struct Drain {
     /// Partitions still on the broker whose reassignment away from it was started or observed.
     started: BTreeSet<TopicPartition>,
     /// Consecutive polls in which no replica was leaving the broker. `None` before the first poll.
-    calm_looks: Option<u32>,
+    idle_polls: Option<u32>,
 }
 
 /// The action to take after a poll.
@@ -43,7 +43,7 @@ pub enum Step {
 impl Drain {
     #[must_use]
     pub fn new(broker: i32) -> Self {
-        Self { broker, sizes: BTreeMap::new(), started: BTreeSet::new(), calm_looks: None }
+        Self { broker, sizes: BTreeMap::new(), started: BTreeSet::new(), idle_polls: None }
     }
 
     /// Processes the result of one poll. The first call returns [`Step::Start`].
@@ -51,7 +51,7 @@ impl Drain {
     /// # Errors
     /// Fails if no plan is possible, a reassignment was canceled, or all remaining partitions are
     /// leaderless.
-    pub fn look(&mut self, placement: &Placement) -> Result<Step, Obstacle> {
+    pub fn look(&mut self, placement: &Placement) -> Result<Step, ReassignmentError> {
         let held: BTreeMap<_, _> = placement.on_broker(self.broker).collect();
         self.started.retain(|key| held.contains_key(key));
         let mut is_leaving = false;
@@ -63,14 +63,14 @@ impl Drain {
                 is_leaving |= partition.leader.is_some();
             }
         }
-        let is_first = self.calm_looks.is_none();
-        let calm_looks = if is_leaving { 0 } else { self.calm_looks.unwrap_or_default() + 1 };
-        self.calm_looks = Some(calm_looks);
-        match calm_looks {
+        let is_first = self.idle_polls.is_none();
+        let idle_polls = if is_leaving { 0 } else { self.idle_polls.unwrap_or_default() + 1 };
+        self.idle_polls = Some(idle_polls);
+        match idle_polls {
             0 if is_first => Ok(Step::Start(Plan::default())),
             _ if is_first => Plan::drain(placement, self.broker).map(|plan| self.start(plan)),
-            LOOKS_UNTIL_DONE.. if held.is_empty() => Ok(Step::Done),
-            LOOKS_UNTIL_PLANNED.. => self.next_round(placement),
+            POLLS_UNTIL_DONE.. if held.is_empty() => Ok(Step::Done),
+            POLLS_UNTIL_PLANNED.. => self.next_round(placement),
             _ => Ok(Step::Wait),
         }
     }
@@ -95,7 +95,7 @@ impl Drain {
         self.sizes.iter().map(of_partition).sum()
     }
 
-    fn next_round(&mut self, placement: &Placement) -> Result<Step, Obstacle> {
+    fn next_round(&mut self, placement: &Placement) -> Result<Step, ReassignmentError> {
         let plan = Plan::drain(placement, self.broker)?;
         let again: Vec<_> = plan
             .moves
@@ -105,20 +105,20 @@ impl Drain {
             .cloned()
             .collect();
         if !again.is_empty() {
-            Err(Obstacle::Cancelled(again))
+            Err(ReassignmentError::Cancelled(again))
         } else if !plan.is_empty() {
             Ok(self.start(plan))
         } else if plan.awaited.is_empty() {
-            Err(Obstacle::Leaderless(plan.leaderless))
+            Err(ReassignmentError::Leaderless(plan.leaderless))
         } else {
-            self.calm_looks = Some(0);
+            self.idle_polls = Some(0);
             Ok(Step::Wait)
         }
     }
 
     fn start(&mut self, plan: Plan) -> Step {
         self.started.extend(plan.moves.iter().map(|one| one.partition.clone()));
-        self.calm_looks = Some(0);
+        self.idle_polls = Some(0);
         Step::Start(plan)
     }
 }
@@ -130,8 +130,11 @@ mod tests {
 
     /// Polls until the step is not `Wait`. Returns the partitions to move, or `None` when the drain
     /// is done.
-    fn next(drain: &mut Drain, placement: &Placement) -> Result<Option<Vec<i32>>, Obstacle> {
-        for _ in 0..LOOKS_UNTIL_PLANNED {
+    fn next(
+        drain: &mut Drain,
+        placement: &Placement,
+    ) -> Result<Option<Vec<i32>>, ReassignmentError> {
+        for _ in 0..POLLS_UNTIL_PLANNED {
             match drain.look(placement)? {
                 Step::Start(plan) => {
                     return Ok(Some(
@@ -172,7 +175,7 @@ mod tests {
         begin(&mut placement, &key(0), 2, 1);
         assert_eq!(next(&mut drain, &placement), Ok(Some(Vec::new())));
         place(&mut placement, &key(0), &[2]);
-        assert_eq!(next(&mut drain, &placement), Err(Obstacle::Cancelled(vec![key(0)])));
+        assert_eq!(next(&mut drain, &placement), Err(ReassignmentError::Cancelled(vec![key(0)])));
     }
 
     #[test]
@@ -182,6 +185,6 @@ mod tests {
         partition(&mut placement, &key(0)).leader = None;
         assert_eq!(next(&mut drain, &placement), Ok(Some(vec![1])));
         place(&mut placement, &key(1), &[1]);
-        assert_eq!(next(&mut drain, &placement), Err(Obstacle::Leaderless(vec![key(0)])));
+        assert_eq!(next(&mut drain, &placement), Err(ReassignmentError::Leaderless(vec![key(0)])));
     }
 }

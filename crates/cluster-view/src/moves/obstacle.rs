@@ -14,7 +14,7 @@ const NAMES_MAX: usize = 20;
 /// A reason why no plan is possible, or why a drain cannot finish.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Obstacle {
+pub enum ReassignmentError {
     #[error("the cluster has no broker {0}")]
     UnknownBroker(i32),
     #[error("there is no partition {0}")]
@@ -42,7 +42,7 @@ pub enum Obstacle {
     Hidden(Vec<Arc<str>>),
 }
 
-impl Obstacle {
+impl ReassignmentError {
     /// Returns the suggested next step.
     #[must_use]
     pub fn hint(&self) -> &'static str {

@@ -8,7 +8,7 @@ use ottla_client::admin::{DescribeClusterOptions, LogDirDescription, PartitionRe
 use ottla_client::cluster::{Node, Topics};
 use ottla_client::{Admin, Error, ErrorCode, PerItem, TopicPartition};
 
-use crate::patience::within;
+use crate::timeouts::within;
 
 /// The brokers of a cluster, and the partitions that the user may describe.
 #[derive(Clone, Debug, Default)]
@@ -137,8 +137,8 @@ impl Placement {
     /// # Errors
     /// Fails if no broker responds.
     pub async fn hidden_topics(&self, admin: &Admin, id: i32) -> Result<Vec<Arc<str>>, Error> {
-        let has_told = self.brokers.get(&id).is_some_and(Broker::answers);
-        let brokers = self.brokers.values().filter(|broker| !has_told || broker.node.id == id);
+        let has_reported = self.brokers.get(&id).is_some_and(Broker::answers);
+        let brokers = self.brokers.values().filter(|broker| !has_reported || broker.node.id == id);
         let logs = brokers.flat_map(|broker| broker.sizes.keys());
         let unknown = logs.filter(|key| !self.partitions.contains_key(key));
         let names: BTreeSet<&str> = unknown.map(|key| &*key.topic).collect();
@@ -278,7 +278,7 @@ mod tests {
     use crate::moves::fixture::cluster;
 
     #[test]
-    fn skew_is_told_where_another_spread_would_be_closer() {
+    fn skew_is_reported_only_if_a_more_even_spread_exists() {
         let placement = cluster(&["", "", ""], &[]);
         let cases = [(0, 0), (1, 1), (0, 1), (3, 3), (105, 300), (50, 300)];
         let skews = cases.map(|(count, total)| placement.skew_percent(count, total));

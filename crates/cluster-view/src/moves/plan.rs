@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use ottla_client::TopicPartition;
 
-use super::{BrokerState, Obstacle, Partition, Placement};
+use super::{BrokerState, Partition, Placement, ReassignmentError};
 
 /// Planned reassignments, and the partitions that cannot be reassigned.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,9 +45,9 @@ impl Plan {
     ///
     /// # Errors
     /// Fails if the broker is unknown, or if the other brokers are too few or lack disk space.
-    pub fn drain(placement: &Placement, id: i32) -> Result<Self, Obstacle> {
+    pub fn drain(placement: &Placement, id: i32) -> Result<Self, ReassignmentError> {
         if !placement.brokers.contains_key(&id) {
-            return Err(Obstacle::UnknownBroker(id));
+            return Err(ReassignmentError::UnknownBroker(id));
         }
         let others = placement.brokers.keys().copied().filter(|other| *other != id);
         let mut planner = Planner::new(placement, others, placement.partitions.values());
@@ -77,14 +77,17 @@ impl Plan {
         placement: &Placement,
         partitions: &BTreeSet<TopicPartition>,
         brokers: &BTreeSet<i32>,
-    ) -> Result<Self, Obstacle> {
+    ) -> Result<Self, ReassignmentError> {
         if let Some(unknown) = brokers.iter().find(|id| !placement.brokers.contains_key(id)) {
-            return Err(Obstacle::UnknownBroker(*unknown));
+            return Err(ReassignmentError::UnknownBroker(*unknown));
         }
         let mut chosen = Vec::new();
         for key in partitions {
             let known = placement.partitions.get(key);
-            chosen.push((key, known.ok_or_else(|| Obstacle::UnknownPartition(key.clone()))?));
+            chosen.push((
+                key,
+                known.ok_or_else(|| ReassignmentError::UnknownPartition(key.clone()))?,
+            ));
         }
         let moving: Vec<TopicPartition> = chosen
             .iter()
@@ -92,7 +95,7 @@ impl Plan {
             .map(|(key, _)| (*key).clone())
             .collect();
         if !moving.is_empty() {
-            return Err(Obstacle::Moving(moving));
+            return Err(ReassignmentError::Moving(moving));
         }
         let counted = chosen.iter().map(|(_, partition)| *partition);
         let mut planner = Planner::new(placement, brokers.iter().copied(), counted);
@@ -197,13 +200,13 @@ impl<'p> Planner<'p> {
     fn even_out(&mut self, replicas: &mut [i32]) {
         // Rotate the starting index, or a new broker would receive only preferred leaders.
         for turn in 0..replicas.len() {
-            let place = (self.plan.moves.len() + turn) % replicas.len();
-            let present = replicas[place];
+            let index = (self.plan.moves.len() + turn) % replicas.len();
+            let present = replicas[index];
             let others: Vec<i32> = replicas.iter().copied().filter(|id| *id != present).collect();
             if let (Some(best), Some(load)) = (self.best_beside(&others), self.loads.get(&present))
                 && self.loads[&best] + 1 < *load
             {
-                self.exchange(&mut replicas[place], best);
+                self.exchange(&mut replicas[index], best);
             }
         }
     }
@@ -243,9 +246,12 @@ impl<'p> Planner<'p> {
         self.plan.moves.push(Move { partition: key.clone(), from, to, bytes, loses_rack });
     }
 
-    fn finish(self) -> Result<Plan, Obstacle> {
+    fn finish(self) -> Result<Plan, ReassignmentError> {
         if !self.too_wide.is_empty() {
-            return Err(Obstacle::TooFewBrokers { topics: self.too_wide, hindered: self.hindered });
+            return Err(ReassignmentError::TooFewBrokers {
+                topics: self.too_wide,
+                hindered: self.hindered,
+            });
         }
         for id in self.loads.keys() {
             let incoming =
@@ -255,7 +261,7 @@ impl<'p> Planner<'p> {
             let open = self.placement.brokers[id].online().filter(|one| !one.is_cordoned);
             let free_bytes: Option<i64> = open.map(|directory| directory.usable_bytes).sum();
             if let Some(free_bytes) = free_bytes.filter(|free_bytes| *free_bytes < needed_bytes) {
-                return Err(Obstacle::NoRoom { broker: *id, needed_bytes, free_bytes });
+                return Err(ReassignmentError::NoRoom { broker: *id, needed_bytes, free_bytes });
             }
         }
         Ok(self.plan)

@@ -16,7 +16,7 @@ use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 
 use self::removal::{List, Removal};
 use super::{Placement, Plan};
-use crate::patience::within;
+use crate::timeouts::within;
 
 /// Broker settings for the leader and follower throttle rates, in bytes per second.
 pub const RATES: [&str; 2] =
@@ -266,7 +266,7 @@ async fn own_values(
 
 /// Alters topic configs, ignoring topics that were deleted in the meantime.
 async fn alter_topics(admin: &Admin, alterations: &[ConfigAlteration]) -> Result<(), Error> {
-    for alterations in alterations.chunks(super::PARTITIONS_A_REQUEST_MAX) {
+    for alterations in alterations.chunks(super::PARTITIONS_PER_REQUEST_MAX) {
         for (_, outcome) in admin.alter_configs(alterations, false).await? {
             match outcome {
                 Err(refusal) if refusal.code == ErrorCode::UnknownTopicOrPartition => {}

@@ -158,11 +158,11 @@ impl Condition {
         let bound = |test: &Expr, reading: usize| {
             replaced(test, |part| {
                 let Expr::Column(_, name, _) = part else { return None };
-                let place = columns.iter().position(|(column, _)| column == name)? + reading;
+                let index = columns.iter().position(|(column, _)| column == name)? + reading;
                 Some(
-                    types[place]
+                    types[index]
                         .as_ref()
-                        .map_or(Expr::Literal(Datum::Null), |_| Expr::column(&columns[place].0)),
+                        .map_or(Expr::Literal(Datum::Null), |_| Expr::column(&columns[index].0)),
                 )
             })
         };
@@ -218,10 +218,10 @@ fn with_quoted_paths(text: &str) -> String {
             result.push_str(&format!("`{}`", path.text.replace('`', "``")));
             rest = &rest[path.text.len()..];
         } else {
-            let behind = path::quoted(rest).or_else(|| path::word(rest));
-            let behind = behind.map_or(&rest[first.len_utf8()..], |(_, behind)| behind);
-            result.push_str(&rest[..rest.len() - behind.len()]);
-            rest = behind;
+            let remainder = path::quoted(rest).or_else(|| path::word(rest));
+            let remainder = remainder.map_or(&rest[first.len_utf8()..], |(_, remainder)| remainder);
+            result.push_str(&rest[..rest.len() - remainder.len()]);
+            rest = remainder;
         }
     }
     result

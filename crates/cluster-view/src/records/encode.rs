@@ -17,7 +17,7 @@ use super::{avro, json_schema, schemas};
 pub enum EncodeError {
     /// The registry is unavailable, so it is unknown whether the topic has a schema.
     #[error("{0}")]
-    RegistryAway(String),
+    RegistryUnavailable(String),
     #[error("{0}")]
     Unusable(String),
 }
@@ -74,7 +74,7 @@ impl Encoder {
             Ok(latest) => Ok(Self { format: Format::Auto, schema: Some(latest) }),
             Err(error) if schemas::status(&error) == Some(404) => Ok(Self::plain(Format::Text)),
             Err(error) => Err(match schemas::outage(&error) {
-                Some(reason) => EncodeError::RegistryAway(reason),
+                Some(reason) => EncodeError::RegistryUnavailable(reason),
                 None => {
                     EncodeError::Unusable(format!("the schema {subject} cannot be used: {error}"))
                 }

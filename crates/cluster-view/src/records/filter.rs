@@ -34,8 +34,8 @@ impl Filter {
         if !is_condition(text) {
             return Ok(Self { words: words(text), condition: None });
         }
-        let behind_where = path::word(text).filter(|(word, _)| word.eq_ignore_ascii_case("where"));
-        let condition = Condition::parse(behind_where.map_or(text, |(_, rest)| rest), now_ms)
+        let after_where = path::word(text).filter(|(word, _)| word.eq_ignore_ascii_case("where"));
+        let condition = Condition::parse(after_where.map_or(text, |(_, rest)| rest), now_ms)
             .map_err(|reason| format!("invalid condition: {reason}"))?;
         Ok(Self { words: Vec::new(), condition: Some(condition) })
     }
@@ -95,14 +95,14 @@ fn begins_with_test_of_path(text: &str) -> bool {
 /// Returns true for `> 200`, `total>200` and `country='AT'`, but not for `user=bob`.
 fn begins_with_comparison(text: &str) -> bool {
     let rest = text.trim_start_matches(|sign: char| sign.is_alphanumeric() || "_.".contains(sign));
-    let behind = rest.trim_start_matches(SIGNS);
-    let is_order = match &rest[..rest.len() - behind.len()] {
+    let remainder = rest.trim_start_matches(SIGNS);
+    let is_order = match &rest[..rest.len() - remainder.len()] {
         "=" | "==" | "!=" | "<>" => false,
         "<" | "<=" | ">" | ">=" => true,
         _ => return false,
     };
-    behind.starts_with([' ', '\''])
-        || is_order && behind.starts_with(|sign: char| sign.is_ascii_digit())
+    remainder.starts_with([' ', '\''])
+        || is_order && remainder.starts_with(|sign: char| sign.is_ascii_digit())
 }
 
 /// Splits on whitespace, except inside double quotes.
@@ -113,11 +113,11 @@ fn words(text: &str) -> Vec<String> {
         let phrase = rest
             .strip_prefix('"')
             .and_then(|inner| inner.split_once('"'))
-            .filter(|(_, behind)| behind.chars().next().is_none_or(char::is_whitespace));
-        let (word, behind) =
+            .filter(|(_, remainder)| remainder.chars().next().is_none_or(char::is_whitespace));
+        let (word, remainder) =
             phrase.or_else(|| rest.split_once(char::is_whitespace)).unwrap_or((rest, ""));
         words.push(word.to_lowercase());
-        rest = behind.trim_start();
+        rest = remainder.trim_start();
     }
     words
 }
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_and_never_taken_as_words() {
+    fn invalid_conditions_are_reported_instead_of_searched_as_words() {
         for (condition, expected) in [
             ("value.total >", "ends too early"),
             ("value.total > 1 value.paid", "near 'value.paid'"),

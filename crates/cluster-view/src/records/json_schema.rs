@@ -24,20 +24,20 @@ struct Checker<'s> {
 }
 
 impl Checker<'_> {
-    fn check(&mut self, id: NodeId, value: &Value, place: &str) -> Result<(), String> {
+    fn check(&mut self, id: NodeId, value: &Value, pointer: &str) -> Result<(), String> {
         self.checks += 1;
         if self.depth == DEPTH_MAX || self.checks > CHECKS_MAX {
             return Err("it is too deep or too large to check".to_owned());
         }
         self.depth += 1;
-        let fits = self.fits(id, value, place);
+        let fits = self.fits(id, value, pointer);
         self.depth -= 1;
-        let place = if place.is_empty() { "/" } else { place };
-        if fits? { Ok(()) } else { Err(format!("{place}: {value} is not allowed")) }
+        let pointer = if pointer.is_empty() { "/" } else { pointer };
+        if fits? { Ok(()) } else { Err(format!("{pointer}: {value} is not allowed")) }
     }
 
     /// Returns whether `value` matches a schema node, or the error of an invalid property or item.
-    fn fits(&mut self, id: NodeId, value: &Value, place: &str) -> Result<bool, String> {
+    fn fits(&mut self, id: NodeId, value: &Value, pointer: &str) -> Result<bool, String> {
         let schema = self.schema;
         Ok(match (&schema.node(id).1.kind, value) {
             (Kind::Empty | Kind::Reference(_) | Kind::Conditional(_), _)
@@ -52,15 +52,18 @@ impl Checker<'_> {
                     && rules.exclusive_minimum.is_none_or(|bound| number > bound)
                     && rules.exclusive_maximum.is_none_or(|bound| number < bound)
             }),
-            (Kind::Object(rules), Value::Object(members)) => self.object(rules, members, place)?,
-            (Kind::Array(rules), Value::Array(items)) => self.array(rules, items, place)?,
-            (Kind::Enum(values), _) => values.contains(value),
-            (Kind::Not(other), _) => self.check(*other, value, place).is_err(),
-            (Kind::Combined(Criterion::All, parts), _) => {
-                parts.iter().try_for_each(|part| self.check(*part, value, place)).map(|()| true)?
+            (Kind::Object(rules), Value::Object(members)) => {
+                self.object(rules, members, pointer)?
             }
+            (Kind::Array(rules), Value::Array(items)) => self.array(rules, items, pointer)?,
+            (Kind::Enum(values), _) => values.contains(value),
+            (Kind::Not(other), _) => self.check(*other, value, pointer).is_err(),
+            (Kind::Combined(Criterion::All, parts), _) => parts
+                .iter()
+                .try_for_each(|part| self.check(*part, value, pointer))
+                .map(|()| true)?,
             (Kind::Combined(_, parts), _) => {
-                parts.iter().any(|part| self.check(*part, value, place).is_ok())
+                parts.iter().any(|part| self.check(*part, value, pointer).is_ok())
             }
             _ => false,
         })
@@ -70,10 +73,10 @@ impl Checker<'_> {
         &mut self,
         rules: &ObjectRules,
         members: &Map<String, Value>,
-        place: &str,
+        pointer: &str,
     ) -> Result<bool, String> {
         if let Some(name) = rules.required.iter().find(|name| !members.contains_key(*name)) {
-            return Err(format!("{place}/{name} is missing"));
+            return Err(format!("{pointer}/{name} is missing"));
         }
         for (name, value) in members {
             let mut patterns = rules.pattern_properties.iter();
@@ -82,25 +85,30 @@ impl Checker<'_> {
             self.item(
                 own.map_or(rules.additional, |id| Rest::Schema(*id)),
                 value,
-                &format!("{place}/{name}"),
+                &format!("{pointer}/{name}"),
             )?;
         }
         Ok(is_within(members.len() as f64, rules.min_properties, rules.max_properties))
     }
 
-    fn array(&mut self, rules: &ArrayRules, items: &[Value], place: &str) -> Result<bool, String> {
+    fn array(
+        &mut self,
+        rules: &ArrayRules,
+        items: &[Value],
+        pointer: &str,
+    ) -> Result<bool, String> {
         for (index, value) in items.iter().enumerate() {
             let own = rules.first.get(index).copied().or(rules.all);
-            self.item(own.map_or(rules.rest, Rest::Schema), value, &format!("{place}/{index}"))?;
+            self.item(own.map_or(rules.rest, Rest::Schema), value, &format!("{pointer}/{index}"))?;
         }
         Ok(is_within(items.len() as f64, rules.min_items, rules.max_items))
     }
 
-    fn item(&mut self, rule: Rest, value: &Value, place: &str) -> Result<(), String> {
+    fn item(&mut self, rule: Rest, value: &Value, pointer: &str) -> Result<(), String> {
         match rule {
             Rest::Allowed => Ok(()),
-            Rest::Denied => Err(format!("it has no {place}")),
-            Rest::Schema(id) => self.check(id, value, place),
+            Rest::Denied => Err(format!("it has no {pointer}")),
+            Rest::Schema(id) => self.check(id, value, pointer),
         }
     }
 }

@@ -14,7 +14,7 @@ const PARTITION_BYTES_MAX: usize = 1 << 20;
 const FETCH_WAIT: Duration = Duration::from_millis(500);
 /// Interval and timeout of the metadata refresh that discovers new partitions and leaders.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
-const LOOK_PATIENCE: Duration = Duration::from_secs(1);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A reader that tails a topic's partitions and survives outages.
 pub struct Live {
@@ -23,7 +23,7 @@ pub struct Live {
     cursor: Cursor,
     /// Initial partition count. Partitions added later are read from the beginning.
     first_partitions: usize,
-    looked_at: Instant,
+    refreshed_at: Instant,
     is_cut_off: bool,
 }
 
@@ -38,7 +38,7 @@ impl Live {
             reader: Reader::new(source, PARTITION_BYTES_MAX, FETCH_WAIT)?,
             cursor,
             first_partitions: source.topic.partitions.len(),
-            looked_at: Instant::now(),
+            refreshed_at: Instant::now(),
             is_cut_off: false,
         };
         live.cursor.0.retain(|partition, _| source.partitions().any(|known| known == *partition));
@@ -46,19 +46,19 @@ impl Live {
         Ok(live)
     }
 
-    /// Returns the next records, or an empty list once `patience` has elapsed.
+    /// Returns the next records, or an empty list once `max_wait` has elapsed.
     ///
     /// # Errors
     /// Fails if a broker rejects a request or the topic was deleted.
-    pub async fn poll(&mut self, patience: Duration) -> Result<Vec<ConsumerRecord>, Error> {
-        if self.looked_at.elapsed() > LOOK_INTERVAL {
+    pub async fn poll(&mut self, max_wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
+        if self.refreshed_at.elapsed() > LOOK_INTERVAL {
             self.look().await?;
         }
         if self.cursor.0.is_empty() {
-            sleep(patience).await;
+            sleep(max_wait).await;
             return Ok(Vec::new());
         }
-        let records = self.reader.poll(patience).await?;
+        let records = self.reader.poll(max_wait).await?;
         self.cursor.0.extend(records.iter().map(|record| (record.partition, record.offset + 1)));
         Ok(records)
     }
@@ -103,14 +103,14 @@ impl Live {
         let cluster = self.source.admin.cluster().clone();
         let name = self.source.topic.name.clone();
         let image = timeout(
-            LOOK_PATIENCE,
+            REFRESH_TIMEOUT,
             cluster.refresh_once(Topics::Named { names: &[&*name], create: false }),
         )
         .await
         .ok()
         .and_then(Result::ok);
         self.is_cut_off = image.is_none();
-        self.looked_at = Instant::now();
+        self.refreshed_at = Instant::now();
         let Some(image) = image else { return Ok(()) };
         match image.topic(&name) {
             Some(topic) if topic.topic_id == self.source.topic.topic_id => {

@@ -54,9 +54,9 @@ impl Path {
         let (name, mut rest) = word(text)?;
         let root = Root::named(name)?;
         let mut steps = Vec::new();
-        while let Some((name, behind)) = step(rest) {
+        while let Some((name, remainder)) = step(rest) {
             steps.push(name.to_owned());
-            rest = behind;
+            rest = remainder;
         }
         Some(Self { text: text[..text.len() - rest.len()].to_owned(), root, steps })
     }

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn cursors_survive_their_text() {
+    fn cursors_round_trip_through_strings() {
         let cursor = Cursor([(1, 5), (2, 0), (4, 77)].into());
         assert_eq!(cursor.to_string(), ".5.0..77");
         assert_eq!(Cursor::parse(".5.0..77"), Some(cursor));

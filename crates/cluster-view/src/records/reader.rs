@@ -14,7 +14,7 @@ use ottla_client::{
 };
 use tokio::runtime::Handle;
 
-use crate::patience::list_offsets;
+use crate::timeouts::list_offsets;
 
 /// Maximum bytes per fetch request.
 const FETCH_BYTES_MAX: i32 = 4 << 20;
@@ -108,8 +108,8 @@ impl Reader {
 
     /// Returns the next records. A corrupt batch is skipped one offset at a time. A record larger
     /// than [`RECORD_BYTES_MAX`] is skipped in one step, because the error includes its offset.
-    pub(super) async fn poll(&mut self, patience: Duration) -> Result<Vec<ConsumerRecord>, Error> {
-        let polled = self.consumer().poll(patience).await;
+    pub(super) async fn poll(&mut self, max_wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
+        let polled = self.consumer().poll(max_wait).await;
         let Err(error @ Error::Unreadable { partition, offset, .. }) = &polled else {
             return polled;
         };

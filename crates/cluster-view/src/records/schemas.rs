@@ -14,7 +14,7 @@ use ottla_serializers::{
 use tokio::time::Instant;
 
 /// Timeout for a registry request.
-const PATIENCE: Duration = Duration::from_secs(3);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a failure is cached.
 const FAILURE_MEMORY: Duration = Duration::from_secs(30);
 /// Maximum number of failed lookups within that time.
@@ -105,7 +105,7 @@ impl Schemas {
 
 /// Creates a registry client with a timeout that is short enough for interactive use.
 pub(super) fn client(config: RegistryClientConfig) -> Result<RegistryClient, String> {
-    let config = RegistryClientConfig { timeout: PATIENCE, ..config };
+    let config = RegistryClientConfig { timeout: WAIT_TIMEOUT, ..config };
     RegistryClient::new(config).map_err(|error| error.to_string())
 }
 

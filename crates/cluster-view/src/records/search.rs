@@ -126,7 +126,7 @@ impl Search {
         }
     }
 
-    /// Reads until `count_max` records have matched or roughly `patience` has elapsed.
+    /// Reads until `count_max` records have matched or roughly `max_wait` has elapsed.
     ///
     /// # Errors
     /// Fails if a broker rejects a request.
@@ -134,7 +134,7 @@ impl Search {
         &mut self,
         selector: &mut Selector,
         count_max: usize,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<Vec<Record>, Error> {
         let begun = Instant::now();
         let mut records = Vec::new();
@@ -142,7 +142,7 @@ impl Search {
         while records.len() < count_max
             && bytes < STEP_BYTES_MAX
             && !self.is_done()
-            && begun.elapsed() < patience
+            && begun.elapsed() < max_wait
         {
             if let Some(consumed) = self.take().await?
                 && let Some(record) = selector.select(&consumed).await

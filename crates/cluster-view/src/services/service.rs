@@ -14,7 +14,7 @@ use serde_json::Value;
 /// Timeout for a complete response, or for the headers of a streamed response.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a read-only request. It is shorter because a page load is waiting.
-const QUESTION_TIMEOUT: Duration = Duration::from_secs(10);
+const READ_ONLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The kinds of HTTP services that accompany a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -157,7 +157,7 @@ impl Service {
             ServiceKind::Registry => self.get("/config").await,
             ServiceKind::Sql => {
                 let statement = serde_json::json!({ "ksql": "SHOW VARIABLES;" });
-                self.exchange(Method::POST, "/ksql", Some(&statement), QUESTION_TIMEOUT).await
+                self.exchange(Method::POST, "/ksql", Some(&statement), READ_ONLY_TIMEOUT).await
             }
         };
         answer.map(drop)
@@ -168,7 +168,7 @@ impl Service {
     /// # Errors
     /// Same as [`Service::send`].
     pub async fn get(&self, path: &str) -> Result<Value, ServiceError> {
-        self.exchange(Method::GET, path, None, QUESTION_TIMEOUT).await
+        self.exchange(Method::GET, path, None, READ_ONLY_TIMEOUT).await
     }
 
     /// Sends a request to the first reachable instance. Names in `path` must already be escaped. An
@@ -193,7 +193,7 @@ impl Service {
         limit: Duration,
     ) -> Result<Value, ServiceError> {
         let exchange = |request| self.http.exchange(request, limit);
-        let response = self.first_answer(&method, path, body, exchange).await?;
+        let response = self.first_response(&method, path, body, exchange).await?;
         match response.status() {
             status if !status.is_success() => Err(self.refusal(status, response.body())),
             _ if response.body().is_empty() => Ok(Value::Null),
@@ -207,7 +207,7 @@ impl Service {
     /// Same as [`Service::send`].
     pub async fn open(&self, path: &str, body: &Value) -> Result<OpenBody, ServiceError> {
         let open = |request| self.http.open(request, TIMEOUT);
-        let response = self.first_answer(&Method::POST, path, Some(body), open).await?;
+        let response = self.first_response(&Method::POST, path, Some(body), open).await?;
         let status = response.status();
         let mut body = response.into_body();
         if status.is_success() {
@@ -227,7 +227,7 @@ impl Service {
         ServiceError::Unreadable { kind: self.kind, detail: detail.to_string() }
     }
 
-    async fn first_answer<B, A: Future<Output = Result<Response<B>, HttpError>>>(
+    async fn first_response<B, A: Future<Output = Result<Response<B>, HttpError>>>(
         &self,
         method: &Method,
         path: &str,
@@ -257,8 +257,8 @@ impl Service {
         if status == StatusCode::UNAUTHORIZED {
             return ServiceError::LoginNeeded { kind: self.kind };
         }
-        let told: Value = serde_json::from_slice(body).unwrap_or_default();
-        let message = told["message"]
+        let error_body: Value = serde_json::from_slice(body).unwrap_or_default();
+        let message = error_body["message"]
             .as_str()
             .map(str::to_owned)
             .unwrap_or_else(|| format!("{} returned {status}", self.kind));

@@ -17,7 +17,7 @@ use ottla_client::wire::messages::DescribeTransactionsRequest;
 use ottla_client::{Admin, Error, ErrorCode, Target, TopicPartition};
 
 use super::{OpenTransaction, Part, open, parts};
-use crate::patience::{list_offsets, within};
+use crate::timeouts::{list_offsets, within};
 use crate::traffic::MINUTE_MS;
 
 /// Idle time after which a transaction is investigated.

@@ -76,7 +76,7 @@ fn closes(class: Class) -> bool {
 }
 
 /// Returns the next states when a character of this class follows a word.
-fn behind(class: Class) -> u16 {
+fn after_word(class: Class) -> u16 {
     match class {
         Class::Space => BLANKS,
         Class::Joint => WORD_START,
@@ -90,7 +90,7 @@ fn behind(class: Class) -> u16 {
 fn suffix(class: Class) -> u16 {
     let dash = if class == Class::Dash { DASHES } else { 0 };
     let after = if closes(class) { AFTER } else { 0 };
-    dash | after | behind(class)
+    dash | after | after_word(class)
 }
 
 fn step(state: u16, class: Class) -> u16 {
@@ -107,11 +107,11 @@ fn step(state: u16, class: Class) -> u16 {
         CORE => when(core, CORE) | suffix(class),
         DIGITS => when(digit, DIGITS) | when(class == Class::Point, POINT) | suffix(class),
         POINT => when(digit, DIGITS),
-        DASHES => when(class == Class::Dash, DASHES) | behind(class),
-        AFTER => when(closes(class), AFTER) | behind(class),
-        BLANKS => behind(class) & !WORD_START,
+        DASHES => when(class == Class::Dash, DASHES) | after_word(class),
+        AFTER => when(closes(class), AFTER) | after_word(class),
+        BLANKS => after_word(class) & !WORD_START,
         OPEN => when(class == Class::Close, CLOSED),
-        CLOSED => when(closes(class), CLOSED) | behind(class) & (RETURN | DONE),
+        CLOSED => when(closes(class), CLOSED) | after_word(class) & (RETURN | DONE),
         RETURN => when(class == Class::Break, DONE),
         _ => 0,
     }

@@ -18,7 +18,7 @@ pub(super) enum Takes {
     Nothing,
     Value,
     /// An optional value, taken from the next argument unless that looks like an option.
-    PerhapsValue,
+    OptionalValue,
 }
 
 /// One option: its name, its value and its description in the help.
@@ -138,7 +138,7 @@ impl Parser {
         name: &'static str,
         description: impl Into<String>,
     ) -> &mut OptionSpec {
-        self.declare(name, description.into(), Takes::PerhapsValue)
+        self.declare(name, description.into(), Takes::OptionalValue)
     }
 
     fn declare(
@@ -295,7 +295,7 @@ impl Parser {
                     return Err(self.refusal(&format!("Option {name} requires an argument")));
                 }
             },
-            Takes::PerhapsValue => match rest.as_slice().first() {
+            Takes::OptionalValue => match rest.as_slice().first() {
                 Some(next) if spec.takes_optionally(next) => {
                     rest.next();
                     options.add(at, Some(next));

@@ -59,7 +59,7 @@ fn left(spec: &OptionSpec) -> String {
     let (open, close) = match spec.takes {
         Takes::Nothing => return text,
         Takes::Value => ('<', '>'),
-        Takes::PerhapsValue => ('[', ']'),
+        Takes::OptionalValue => ('[', ']'),
     };
     let colon = if spec.value_description.is_empty() { "" } else { ": " };
     text.push_str(&format!(" {open}{}{colon}{}{close}", spec.value_type, spec.value_description));

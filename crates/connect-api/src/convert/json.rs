@@ -23,7 +23,7 @@ use crate::error::ConnectError;
 use crate::json::Json;
 
 /// The initial buffer capacity for a serialized value.
-const USUAL_BYTES: usize = 512;
+const INITIAL_CAPACITY_BYTES: usize = 512;
 
 const NO_ENVELOPE: &str = "JsonConverter with schemas.enable requires \"schema\" and \"payload\" fields and may not \
      contain additional fields. If you are trying to deserialize plain JSON data, set schemas.enable=false in your \
@@ -347,7 +347,7 @@ impl Converter for JsonConverter {
         if value.schema.is_none() && value.value.is_null() {
             return Ok(None);
         }
-        let mut payload = String::with_capacity(USUAL_BYTES);
+        let mut payload = String::with_capacity(INITIAL_CAPACITY_BYTES);
         self.write(&mut payload, value.schema.as_deref(), &value.value)?;
         if !self.with_schemas {
             return Ok(Some(payload.into()));

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn schemas_stand_for_the_nearest_struct_of_their_id() {
+    fn placeholders_resolve_to_the_nearest_struct_with_their_id() {
         let node = Arc::new(node());
         let outermost = Arc::new(Schema::structure(vec![Field::new("node", Arc::clone(&node))]));
         let outer = Around::fields_of(&outermost, None);

@@ -310,7 +310,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_read_as_the_smallest_type() {
+    fn strings_are_parsed_as_the_smallest_type() {
         for (text, value) in [
             ("5", Value::Int8(5)),
             ("70000", Value::Int32(70_000)),

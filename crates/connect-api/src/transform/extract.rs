@@ -42,7 +42,7 @@ impl FieldPath {
         }
         let mut rest = text;
         loop {
-            let (step, behind) = match rest.strip_prefix('`') {
+            let (step, remainder) = match rest.strip_prefix('`') {
                 Some(quoted) => {
                     let end = quoted.char_indices().find(|(at, character)| {
                         let is_end =
@@ -63,7 +63,7 @@ impl FieldPath {
                 }
             };
             steps.push(step);
-            match behind.strip_prefix('.') {
+            match remainder.strip_prefix('.') {
                 Some(next) => rest = next,
                 None => return Ok(FieldPath { text: text.to_owned(), steps }),
             }

@@ -70,7 +70,7 @@ impl Assignor {
         let free = wanted.iter().filter(|unit| !taken.contains(*unit) && !revoked.contains(*unit));
         let (lost, new): (Vec<&Unit>, Vec<&Unit>) =
             free.partition(|unit| self.given.contains(*unit));
-        let rest_ms = self.rest_of_delay(!lost.is_empty(), now_ms, delay_ms);
+        let rest_ms = self.remaining_delay_ms(!lost.is_empty(), now_ms, delay_ms);
         let due = if rest_ms == 0 { lost } else { Vec::new() };
         for unit in new.into_iter().chain(due) {
             let Some(member) = least_loaded(&kept, unit) else { break };
@@ -97,7 +97,7 @@ impl Assignor {
     }
 
     /// Returns the time remaining until the units of departed workers are reassigned.
-    fn rest_of_delay(&mut self, is_lost: bool, now_ms: u64, delay_ms: u64) -> u64 {
+    fn remaining_delay_ms(&mut self, is_lost: bool, now_ms: u64, delay_ms: u64) -> u64 {
         if !is_lost {
             self.lost_until_ms = None;
             return 0;

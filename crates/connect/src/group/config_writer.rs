@@ -18,7 +18,7 @@ use crate::settings::{ClusterConfig, ExactlyOnce, WorkerConfig};
 use crate::store::{ConfigRecord, LogRecord, TopicLog};
 
 /// Prefixes of the record keys that any worker may write.
-const OF_ALL_WORKERS: [&str; 2] = ["target-state-", "logger-cluster-"];
+const UNPRIVILEGED_KEY_PREFIXES: [&str; 2] = ["target-state-", "logger-cluster-"];
 
 /// Writes to the config topic, and waits until the records are read back.
 pub struct ConfigWriter {
@@ -113,7 +113,7 @@ async fn give_up(held: &mut Option<Producer>) {
 impl ConfigLog for ConfigWriter {
     fn write(&self, records: Vec<ConfigRecord>) -> BoxFuture<'_, Result<(), ConnectError>> {
         let is_of_all = |(key, _): &ConfigRecord| {
-            OF_ALL_WORKERS.iter().any(|beginning| key.starts_with(beginning))
+            UNPRIVILEGED_KEY_PREFIXES.iter().any(|beginning| key.starts_with(beginning))
         };
         let needs_leader = !records.iter().all(is_of_all);
         let records = records.into_iter().map(|(key, value)| record_of(key, value)).collect();

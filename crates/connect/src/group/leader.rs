@@ -20,7 +20,7 @@ use crate::runtime::Fencing;
 use crate::store::{TaskId, Unit, records};
 
 /// How long to retry fencing, which allows time to elect a leader or distribute a new session key.
-const PATIENCE: Duration = Duration::from_secs(60);
+const FENCING_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time after which failed attempts to fence are no longer explained by a rebalance.
 const WARNING_DELAY: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -106,7 +106,7 @@ impl Leader {
 }
 
 /// Returns whether a new leader or session key may resolve the error.
-fn may_pass(refusal: &Refusal) -> bool {
+fn is_transient(refusal: &Refusal) -> bool {
     matches!(refusal.status, 403 | 409 | 500..)
 }
 
@@ -121,7 +121,7 @@ impl Fencing for Leader {
                     Err(refusal) => refusal,
                 };
                 let detail = self.with_hint(&refusal).await;
-                if !may_pass(&refusal) || begun.elapsed() > PATIENCE {
+                if !is_transient(&refusal) || begun.elapsed() > FENCING_TIMEOUT {
                     return Err(ConnectError::connect("Failed to perform round of zombie fencing")
                         .caused_by(ConnectError::connect(detail)));
                 }

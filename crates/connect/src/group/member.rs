@@ -139,7 +139,7 @@ impl GroupProtocolHandler for Protocol {
                 check_reachable(&self.url, &metadata.url);
                 (member.member_id, metadata)
             });
-            let (peers, strangers): (Vec<_>, Vec<_>) =
+            let (peers, mismatched_members): (Vec<_>, Vec<_>) =
                 decoded.partition(|(_, member)| is_same_topic(&self.config_topic, member));
             let owned: BTreeMap<String, Assigned> = peers
                 .into_iter()
@@ -167,7 +167,7 @@ impl GroupProtocolHandler for Protocol {
                 };
                 (member, assignment.encode(version))
             };
-            let strangers = strangers.into_iter().map(|(member_id, metadata)| {
+            let mismatched_members = mismatched_members.into_iter().map(|(member_id, metadata)| {
                 tracing::error!(
                     worker = metadata.url,
                     topic = metadata.config_topic,
@@ -178,7 +178,7 @@ impl GroupProtocolHandler for Protocol {
                 );
                 (member_id, Share { assigned: Assigned::new(), revoked: metadata.owned })
             });
-            Ok(round.shares.into_iter().chain(strangers).map(encode).collect())
+            Ok(round.shares.into_iter().chain(mismatched_members).map(encode).collect())
         })
     }
 }

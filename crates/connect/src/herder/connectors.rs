@@ -7,11 +7,11 @@ use super::{Answer, Herder, Refusal};
 use crate::plugins::ConnectorPlugin;
 use crate::store::{ConfigRecord, RestartRequest, State, TargetState, TaskId, records};
 use crate::validation::{
-    self, Mistake, PATHS, Validation, hidden_mistake, is_withheld_from_task, keeps_file,
+    self, Mistake, PATHS, Validation, is_withheld_from_task, keeps_file, redacted_error,
 };
 
 /// A configuration from a request. Null values are rejected except in a patch.
-pub type GivenConfig = Vec<(String, Option<String>)>;
+pub type SubmittedConfig = Vec<(String, Option<String>)>;
 
 /// Where a configuration came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Written {
 }
 
 /// Adds the connector's name to a configuration, or rejects a conflicting name.
-fn named(name: &str, mut given: GivenConfig) -> Answer<GivenConfig> {
+fn named(name: &str, mut given: SubmittedConfig) -> Answer<SubmittedConfig> {
     match given.iter().rev().find(|(key, _)| key == "name") {
         Some((_, Some(named))) if named != name => Err(Refusal::bad_request(format!(
             "Connector name configuration ({named}) doesn't match connector name in the URL ({name})"
@@ -58,13 +58,18 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the configuration does not name a known connector class.
-    pub fn validate(&self, given: &GivenConfig) -> Answer<Validation> {
+    pub fn validate(&self, given: &SubmittedConfig) -> Answer<Validation> {
         let name = given.iter().rev().find(|(key, _)| key == "name");
         let name = name.and_then(|(_, name)| name.as_deref()).unwrap_or_default();
         self.validate_from(Origin::Request, name, given)
     }
 
-    fn validate_from(&self, origin: Origin, name: &str, given: &GivenConfig) -> Answer<Validation> {
+    fn validate_from(
+        &self,
+        origin: Origin,
+        name: &str,
+        given: &SubmittedConfig,
+    ) -> Answer<Validation> {
         let mut config = Properties::new();
         let mut nulls = Vec::new();
         for (key, value) in given {
@@ -82,7 +87,7 @@ impl Herder {
         let validated = validation::validate(plugins, worker, plugin, &resolved);
         let mut validation = validated.map_err(|Mistake { name, reason }| {
             let is_written = config.get(&name) == resolved.get(&name);
-            Refusal::internal(if is_written { reason } else { hidden_mistake(&name) })
+            Refusal::internal(if is_written { reason } else { redacted_error(&name) })
         })?;
         validation.add_nulls(plugin, &nulls);
         validation.hide_resolved(&config, &resolved);
@@ -102,7 +107,7 @@ impl Herder {
     pub async fn put(
         &self,
         name: &str,
-        given: GivenConfig,
+        given: SubmittedConfig,
         target: Option<TargetState>,
         may_exist: bool,
     ) -> Answer<Written> {
@@ -113,7 +118,7 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the configuration is invalid.
-    pub async fn put_file(&self, name: &str, given: GivenConfig) -> Answer<Written> {
+    pub async fn put_file(&self, name: &str, given: SubmittedConfig) -> Answer<Written> {
         self.put_config(Origin::File, name, named(name, given)?, None, true).await
     }
 
@@ -121,7 +126,7 @@ impl Herder {
         &self,
         origin: Origin,
         name: &str,
-        given: GivenConfig,
+        given: SubmittedConfig,
         target: Option<TargetState>,
         may_exist: bool,
     ) -> Answer<Written> {
@@ -164,7 +169,7 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the connector does not exist or the resulting configuration is invalid.
-    pub async fn patch(&self, name: &str, given: GivenConfig) -> Answer<Written> {
+    pub async fn patch(&self, name: &str, given: SubmittedConfig) -> Answer<Written> {
         let mut config = self.config_of(&self.configs(), name)?.clone();
         for (key, value) in given {
             match value {

@@ -23,11 +23,11 @@ impl Herder {
     /// Fails if the source does not exist or its producers cannot be fenced.
     pub async fn fence(&self, name: &str) -> Answer<()> {
         let _change = self.changing.lock().await;
-        self.fence_alone(name).await
+        self.fence_locked(name).await
     }
 
     /// Like [`fence`](Self::fence), for a caller that already holds the `changing` lock.
-    pub(super) async fn fence_alone(&self, name: &str) -> Answer<()> {
+    pub(super) async fn fence_locked(&self, name: &str) -> Answer<()> {
         self.read_configs().await?;
         let configs = self.configs();
         let config = self.config_of(&configs, name)?;

@@ -14,7 +14,7 @@ mod fencing;
 mod offsets;
 mod states;
 
-pub use connectors::{GivenConfig, Written};
+pub use connectors::{SubmittedConfig, Written};
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -18,7 +18,7 @@ use crate::settings::ExactlyOnce;
 use crate::store::{ConnectorOffsets, OffsetPair, TargetState};
 
 /// A partition and offset from a request. A missing field is represented as null.
-type GivenOffset = (Json, Json);
+type SubmittedOffset = (Json, Json);
 
 impl Herder {
     /// Returns a connector's offsets.
@@ -93,7 +93,11 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the connector is not stopped or an offset is invalid.
-    pub async fn alter_offsets(&self, name: &str, given: Option<Vec<GivenOffset>>) -> Answer<Json> {
+    pub async fn alter_offsets(
+        &self,
+        name: &str,
+        given: Option<Vec<SubmittedOffset>>,
+    ) -> Answer<Json> {
         if given.as_ref().is_some_and(Vec::is_empty) {
             return Err(Refusal::bad_request(
                 "Partitions / offsets need to be provided for an alter offsets request",
@@ -112,7 +116,7 @@ impl Herder {
         match self.plugin_of(config)? {
             ConnectorPlugin::Source(source) => {
                 if self.context.config.exactly_once() == ExactlyOnce::Enabled {
-                    self.fence_alone(name).await?;
+                    self.fence_locked(name).await?;
                 }
                 let offsets = self.source_offsets(name, config).await?;
                 let removed = |(partition, _)| (partition, Json::Null);
@@ -135,7 +139,7 @@ impl Herder {
         &self,
         name: &str,
         config: &Properties,
-        given: Option<Vec<GivenOffset>>,
+        given: Option<Vec<SubmittedOffset>>,
     ) -> Answer<()> {
         let failed = |detail: &dyn std::fmt::Display| {
             tracing::warn!(connector = name, %detail, "cannot change the offsets of a sink");
@@ -222,7 +226,7 @@ fn group_refusal(verb: &str, name: &str, refusal: &ApiError) -> Refusal {
 }
 
 /// Parses a sink's offsets by partition. `None` deletes the partition's offset.
-fn sink_offsets(given: Vec<GivenOffset>) -> Answer<BTreeMap<TopicPartition, Option<i64>>> {
+fn sink_offsets(given: Vec<SubmittedOffset>) -> Answer<BTreeMap<TopicPartition, Option<i64>>> {
     let refused = |message: &str| Refusal::bad_request(message);
     let text = |json: &Json| json.as_str().map_or_else(|| json.to_string(), str::to_owned);
     let mut offsets = BTreeMap::new();

@@ -16,7 +16,7 @@ use crate::store::{Assigned, Configs, State, TargetState, Unit};
 use crate::validation::withheld;
 
 /// How long to wait for states to be published. This is enough for most connectors.
-const PATIENCE: Duration = Duration::from_secs(1);
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The inputs from which connector states are derived.
 #[derive(Clone)]
@@ -71,7 +71,7 @@ impl States {
         };
         let showing: Vec<_> = names.map(show).collect();
         // Updates that miss the timeout continue in the background.
-        let _ = timeout(PATIENCE, join_all(showing)).await;
+        let _ = timeout(PUBLISH_TIMEOUT, join_all(showing)).await;
     }
 
     fn is_own(&self, name: &str) -> bool {

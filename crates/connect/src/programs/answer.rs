@@ -11,19 +11,19 @@ use ottla_connect_api::ConnectError;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 /// The timeout for describing a connector, generating task configurations or validating an offset.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum size of a response.
-const ANSWER_BYTES_MAX: u64 = 1024 * 1024;
+const RESPONSE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Runs a program with one argument and one line of input, and returns its output. The output is
 /// empty if the program does not support the argument.
 ///
-/// Blocks the thread for up to [`ANSWER_TIMEOUT`].
+/// Blocks the thread for up to [`RESPONSE_TIMEOUT`].
 ///
 /// # Errors
 /// Fails if the program cannot be started or does not respond in time.
 pub fn answer_of(program: &Path, argument: &str, input: &str) -> Result<String, ConnectError> {
-    answer_within(ANSWER_TIMEOUT, program, argument, input)
+    answer_within(RESPONSE_TIMEOUT, program, argument, input)
 }
 
 fn answer_within(
@@ -56,7 +56,7 @@ fn answer_within(
     if let Some(output) = child.stdout.take() {
         std::thread::spawn(move || {
             let mut text = String::new();
-            let read = output.take(ANSWER_BYTES_MAX).read_to_string(&mut text);
+            let read = output.take(RESPONSE_BYTES_MAX).read_to_string(&mut text);
             // The receiver is gone after a timeout.
             let _ = sender.send(read.map(|_| text));
         });
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_that_hang_are_told_and_ended() {
+    fn hung_programs_are_reported_and_killed() {
         let begun = Instant::now();
         for script in ["sleep 60", "cat > /dev/null; sleep 60 & wait"] {
             let error = answer(script).expect_err("it hangs");

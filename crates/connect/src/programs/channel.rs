@@ -27,7 +27,7 @@ const LAST_LINES: usize = 10;
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 const END_PAUSE: Duration = Duration::from_millis(20);
 /// How long to wait for the rest of stderr after a program exits.
-const LAST_WORDS_TIMEOUT: Duration = Duration::from_secs(1);
+const STDERR_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The channel to one task's program. Requests and responses alternate, and all operations are
 /// cancel-safe.
@@ -40,7 +40,7 @@ pub struct Channel {
     /// Bytes received after the last complete response.
     incoming: BytesMut,
     /// Whether a response is pending.
-    pub is_asked: bool,
+    pub is_response_pending: bool,
     last_lines: Arc<Mutex<VecDeque<String>>>,
     /// Reads the program's standard error.
     reader: Option<std::thread::JoinHandle<()>>,
@@ -100,7 +100,7 @@ impl Channel {
             codec: Codec::new(),
             outgoing: BytesMut::new(),
             incoming: BytesMut::new(),
-            is_asked: false,
+            is_response_pending: false,
             last_lines,
             reader,
             end: None,
@@ -112,7 +112,8 @@ impl Channel {
     /// # Errors
     /// Fails if the program has exited or responds with an error.
     pub async fn ask(&mut self, request: &Request) -> Result<Answer, ConnectError> {
-        let line = if self.is_asked { String::new() } else { self.codec.request(request)? };
+        let line =
+            if self.is_response_pending { String::new() } else { self.codec.request(request)? };
         self.ask_line(&line).await.map(|(answer, _)| answer)
     }
 
@@ -121,17 +122,17 @@ impl Channel {
     /// # Errors
     /// Fails if the program has exited or responds with an error.
     pub async fn ask_line(&mut self, request: &str) -> Result<(Answer, String), ConnectError> {
-        if !self.is_asked {
+        if !self.is_response_pending {
             self.outgoing.extend_from_slice(request.as_bytes());
             self.outgoing.extend_from_slice(b"\n");
-            self.is_asked = true;
+            self.is_response_pending = true;
         }
         let line = match self.exchange().await {
             Ok(Some(line)) => line,
             Ok(None) => return Err(self.ended("its output ended").await),
             Err(error) => return Err(self.ended(&error.to_string()).await),
         };
-        self.is_asked = false;
+        self.is_response_pending = false;
         let line = String::from_utf8_lossy(&line).into_owned();
         match self.codec.parse_answer(&line)? {
             Answer::Failed(error) => Err(error),
@@ -184,7 +185,7 @@ impl Channel {
     async fn exit_status(&mut self) -> Option<ExitStatus> {
         if let Some(mut child) = self.child.take() {
             let reader = self.reader.take();
-            let ended = move || end_with_last_words(&mut child, reader.as_ref());
+            let ended = move || wait_and_drain_stderr(&mut child, reader.as_ref());
             self.end = Some(End::Awaited(tokio::task::spawn_blocking(ended)));
         }
         if let Some(End::Awaited(ended)) = &mut self.end {
@@ -199,13 +200,14 @@ impl Channel {
 
 /// Waits for a program to exit and for its stderr to be drained. The second wait is bounded,
 /// because an orphaned child process can keep the pipe open.
-fn end_with_last_words(
+fn wait_and_drain_stderr(
     child: &mut Child,
     reader: Option<&std::thread::JoinHandle<()>>,
 ) -> Option<ExitStatus> {
     let status = end(child);
     let begun = Instant::now();
-    while reader.is_some_and(|reader| !reader.is_finished()) && begun.elapsed() < LAST_WORDS_TIMEOUT
+    while reader.is_some_and(|reader| !reader.is_finished())
+        && begun.elapsed() < STDERR_DRAIN_TIMEOUT
     {
         std::thread::sleep(END_PAUSE);
     }
@@ -235,7 +237,7 @@ static ENDING: Mutex<Vec<std::thread::JoinHandle<()>>> = Mutex::new(Vec::new());
 
 /// Waits until every program that was asked to stop has exited. The worker must not exit earlier,
 /// or hung programs would never be killed.
-pub fn wait_for_ends() {
+pub fn wait_for_exits() {
     let ending = std::mem::take(&mut *ENDING.lock());
     for thread in ending {
         if thread.join().is_err() {

@@ -174,9 +174,9 @@ struct ProgramTask {
     /// Committed offsets that have not been reported to the program because a response is pending.
     committed: Option<Vec<(Json, Json)>>,
     /// False once the program has opted out of commit notifications.
-    hears_commits: bool,
+    accepts_commit_notifications: bool,
     /// Whether the pending response belongs to a notification.
-    is_telling: bool,
+    is_notifying: bool,
     calls: Arc<BTreeSet<String>>,
     /// Record acknowledgments that have not been reported to the program yet.
     acknowledged: Vec<Acknowledged>,
@@ -191,8 +191,8 @@ impl ProgramTask {
             ended: Vec::new(),
             refused: Vec::new(),
             committed: None,
-            hears_commits: true,
-            is_telling: false,
+            accepts_commit_notifications: true,
+            is_notifying: false,
             calls: Arc::clone(&program.calls),
             acknowledged: Vec::new(),
             marks: Marks::default(),
@@ -209,28 +209,29 @@ impl ProgramTask {
     }
 
     /// Notifies the program of acknowledged records and committed offsets. Cancel-safe.
-    async fn tell(&mut self) {
-        if self.is_telling && self.channel.is_asked {
+    async fn send_notifications(&mut self) {
+        if self.is_notifying && self.channel.is_response_pending {
             // The previous notification was canceled. Consume its response so that it is not
             // mistaken for a poll response.
             let _ = self.channel.ask_line("").await;
         }
-        self.is_telling = false;
-        if self.channel.is_asked {
+        self.is_notifying = false;
+        if self.channel.is_response_pending {
             return;
         }
-        self.is_telling = true;
+        self.is_notifying = true;
         if !self.acknowledged.is_empty() {
             let call = Call::Acknowledged(std::mem::take(&mut self.acknowledged));
             // If the program has exited, the next request reports the error.
             let _ = self.call(call).await;
         }
         if let Some(offsets) = self.committed.take()
-            && self.hears_commits
+            && self.accepts_commit_notifications
         {
-            self.hears_commits = self.channel.ask_line(&committed_line(&offsets)).await.is_ok();
+            self.accepts_commit_notifications =
+                self.channel.ask_line(&committed_line(&offsets)).await.is_ok();
         }
-        self.is_telling = false;
+        self.is_notifying = false;
     }
 }
 
@@ -241,7 +242,7 @@ fn unexpected() -> ConnectError {
 impl SourceTask for ProgramTask {
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
         Box::pin(async move {
-            self.tell().await;
+            self.send_notifications().await;
             let request = self.channel.codec.request(&Request::Poll)?;
             match self.channel.ask_line(&request).await? {
                 (Answer::Records { records, ended }, line) => {
@@ -274,7 +275,7 @@ impl SourceTask for ProgramTask {
 
     fn committed<'a>(&'a mut self, offsets: &'a [(Json, Json)]) -> BoxFuture<'a, ()> {
         self.committed = Some(offsets.to_vec());
-        Box::pin(self.tell())
+        Box::pin(self.send_notifications())
     }
 }
 

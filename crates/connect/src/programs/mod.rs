@@ -20,7 +20,7 @@ use ottla_connect_api::process::{DESCRIBE, Description, calls_of};
 
 use crate::plugins::Plugins;
 use answer::answer_of;
-pub use channel::wait_for_ends;
+pub use channel::wait_for_exits;
 use connector::{Program, ProgramSink, ProgramSource};
 
 /// The file name prefix of connector programs.

@@ -4,14 +4,14 @@ use bytes::Bytes;
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
 
-use crate::herder::{Answer, GivenConfig, Refusal};
+use crate::herder::{Answer, Refusal, SubmittedConfig};
 use crate::json_syntax::{self, Parser};
 use crate::store::TargetState;
 
 /// Body of `POST /connectors`.
 pub struct NewConnector {
     pub name: String,
-    pub config: GivenConfig,
+    pub config: SubmittedConfig,
     pub target: Option<TargetState>,
 }
 
@@ -27,7 +27,7 @@ fn object(body: &Bytes, parser: Parser) -> Answer<Vec<(String, Json)>> {
 }
 
 /// Parses a configuration. Numbers and booleans become strings, exactly as written.
-pub fn config(body: &Bytes) -> Answer<GivenConfig> {
+pub fn config(body: &Bytes) -> Answer<SubmittedConfig> {
     object(body, Json::parse_as_texts)?.into_iter().map(setting).collect()
 }
 
@@ -94,7 +94,7 @@ pub fn tasks(body: &Bytes) -> Answer<Vec<Properties>> {
     };
     let task = |task: Json| match task {
         Json::Object(members) => {
-            let settings = members.into_iter().map(setting).collect::<Answer<GivenConfig>>()?;
+            let settings = members.into_iter().map(setting).collect::<Answer<SubmittedConfig>>()?;
             Ok(settings.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
         }
         _ => Err(Refusal::internal("Cannot deserialize value: a task is not a JSON object")),

@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_behind_the_prefix_go_before_all_others() {
+    fn prefixed_settings_take_precedence() {
         let store = format!("{FIXTURES}/keystore.p12");
         let secure = ("listeners", "https://localhost:1");
         let plain =
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_are_not_served_are_refused() {
+    fn unsupported_values_are_rejected() {
         for (key, value) in [
             ("listeners", "ftp://localhost:1"),
             ("listeners", "localhost:1"),

@@ -30,7 +30,7 @@ pub type Handler =
 
 /// How long shutdown waits for in-flight requests. Without a limit, idle keep-alive connections
 /// would block it.
-const STOP_PATIENCE: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The response body for an unauthenticated request.
 const UNAUTHORIZED: &str = "User cannot access the resource.";
 
@@ -103,7 +103,7 @@ impl RestServer {
     /// Stops the server once in-flight requests have completed.
     pub async fn stop(self) {
         for server in self.servers {
-            server.stop(STOP_PATIENCE).await;
+            server.stop(SHUTDOWN_TIMEOUT).await;
         }
     }
 }

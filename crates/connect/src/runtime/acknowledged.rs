@@ -127,7 +127,7 @@ impl Acknowledged {
             return settled;
         }
         match timeout(limit, offsets.commit(pairs.clone())).await {
-            Ok(Ok(())) => tell_committed(&self.id, task, &pairs, limit).await,
+            Ok(Ok(())) => notify_committed(&self.id, task, &pairs, limit).await,
             Ok(Err(error)) => {
                 tracing::error!(task = %self.id, %error, "cannot write offsets: after a crash these records will be sent again");
             }
@@ -141,7 +141,7 @@ impl Acknowledged {
 }
 
 /// Tells a source which offsets are committed.
-pub async fn tell_committed(
+pub async fn notify_committed(
     id: &TaskId,
     task: &mut dyn SourceTask,
     offsets: &[OffsetPair],

@@ -86,7 +86,11 @@ impl DeadLetters {
 
     /// Builds a dead-letter record: the original record plus, if enabled, headers that describe the
     /// failure.
-    pub fn letter(&self, record: &ConsumerRecord, failure: &Failure<'_>) -> ProducerRecord {
+    pub fn dead_letter_record(
+        &self,
+        record: &ConsumerRecord,
+        failure: &Failure<'_>,
+    ) -> ProducerRecord {
         let mut headers = record.headers.clone();
         if self.has_context {
             let context = [

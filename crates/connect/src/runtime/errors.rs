@@ -138,8 +138,8 @@ impl ErrorPolicy {
             Ok(done) => return Ok(Some(done)),
             Err(error) => error,
         };
-        let mut patience = Patience::new(self);
-        while patience.waits(&error).await {
+        let mut retry_budget = RetryBudget::new(self);
+        while retry_budget.waits(&error).await {
             match operation() {
                 Ok(done) => return Ok(Some(done)),
                 Err(again) => error = again,
@@ -171,10 +171,10 @@ impl ErrorPolicy {
         ask: impl Fn() -> Option<BoxFuture<'a, Result<(), ConnectError>>>,
     ) -> Result<(), ConnectError> {
         let Some(mut asked) = ask() else { return Ok(()) };
-        let mut patience = Patience::new(self);
+        let mut retry_budget = RetryBudget::new(self);
         loop {
             match asked.await {
-                Err(error) if patience.waits(&error).await => {}
+                Err(error) if retry_budget.waits(&error).await => {}
                 outcome => return outcome,
             }
             let Some(again) = ask() else { return Ok(()) };
@@ -184,13 +184,13 @@ impl ErrorPolicy {
 }
 
 /// The backoff and remaining time for retries.
-struct Patience<'a> {
+struct RetryBudget<'a> {
     policy: &'a ErrorPolicy,
     begun: Instant,
     delay: Duration,
 }
 
-impl<'a> Patience<'a> {
+impl<'a> RetryBudget<'a> {
     fn new(policy: &'a ErrorPolicy) -> Self {
         Self { policy, begun: Instant::now(), delay: DELAY_MIN }
     }

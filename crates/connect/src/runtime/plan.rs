@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_with_the_same_configuration_go_on() {
+    fn unchanged_tasks_keep_running() {
         let task = |number| TaskId::new("c", number);
         let running =
             [(task(0), spec("a", false)), (task(1), spec("a", false)), (task(2), spec("a", false))];

@@ -104,7 +104,7 @@ struct SeenTopics {
 
 impl SeenTopics {
     /// Returns the partitions whose topic has been deleted and recreated since the last check.
-    fn begun_again(
+    fn recreated_partitions(
         &mut self,
         image: Arc<MetadataImage>,
         assigned: Vec<TopicPartition>,
@@ -173,7 +173,7 @@ fn is_of(record: &ConsumerRecord, key: &TopicPartition) -> bool {
     record.partition == key.partition && record.topic == key.topic
 }
 
-fn place_of(record: &ConsumerRecord) -> (&str, i32, i64) {
+fn position_of(record: &ConsumerRecord) -> (&str, i32, i64) {
     (&record.topic, record.partition, record.offset)
 }
 
@@ -262,7 +262,7 @@ impl SinkRun {
     /// Seeks to the beginning of recreated topics, whose offsets start over.
     fn follow_new_topics(&mut self) -> Result<(), ConnectError> {
         let image = self.consumer.cluster().metadata();
-        let begun = self.topics.begun_again(image, self.consumer.assignment());
+        let begun = self.topics.recreated_partitions(image, self.consumer.assignment());
         if begun.is_empty() {
             return Ok(());
         }
@@ -336,7 +336,7 @@ impl SinkRun {
 
     /// Converts and transforms what was polled.
     async fn take(&mut self, polled: Vec<ConsumerRecord>) -> Result<(), ConnectError> {
-        let mut letters = Vec::new();
+        let mut dlq_records = Vec::new();
         // Records from the same partition are consecutive.
         let mut last: Option<(TopicPartition, i64)> = None;
         for record in polled {
@@ -347,7 +347,9 @@ impl SinkRun {
             let mut report = |failure: Failure<'_>| {
                 policy.log(task, &failure, FailedRecord::Consumed(&record));
                 if policy.tolerates_all {
-                    letters.extend(dead_letters.as_ref().map(|to| to.letter(&record, &failure)));
+                    dlq_records.extend(
+                        dead_letters.as_ref().map(|to| to.dead_letter_record(&record, &failure)),
+                    );
                 } else {
                     failed = Some((failure.stage, failure.class.to_owned()));
                 }
@@ -362,7 +364,7 @@ impl SinkRun {
                     Some((stage, class)) => in_stage(error, stage.name(), &class),
                     None => error,
                 };
-                at_records(error, [place_of(&record)])
+                at_records(error, [position_of(&record)])
             })?;
             match &mut last {
                 Some((key, next)) if is_of(&record, key) => *next = record.offset + 1,
@@ -378,7 +380,7 @@ impl SinkRun {
         }
         self.reached.extend(last);
         match &self.dead_letters {
-            Some(dead_letters) if !letters.is_empty() => dead_letters.write(letters).await,
+            Some(dead_letters) if !dlq_records.is_empty() => dead_letters.write(dlq_records).await,
             _ => Ok(()),
         }
     }
@@ -398,11 +400,11 @@ impl SinkRun {
                     return Ok(());
                 }
                 Err(error) => {
-                    let batch = self.origins.iter().map(place_of);
+                    let batch = self.origins.iter().map(position_of);
                     return Err(unrecoverable(at_records(error, batch)));
                 }
             }
-            self.bury(task.refused_records()).await?;
+            self.handle_rejected(task.refused_records()).await?;
             self.batch.clear();
             self.origins.clear();
         }
@@ -418,18 +420,25 @@ impl SinkRun {
 
     /// Sends the records that the sink rejected to the dead-letter queue, or fails if errors are
     /// not tolerated.
-    async fn bury(&mut self, refused: Vec<(usize, ConnectError)>) -> Result<(), ConnectError> {
+    async fn handle_rejected(
+        &mut self,
+        refused: Vec<(usize, ConnectError)>,
+    ) -> Result<(), ConnectError> {
         const CLASS: &str = "org.apache.kafka.connect.sink.SinkTask";
-        let mut letters = Vec::new();
+        let mut dlq_records = Vec::new();
         for (index, error) in refused {
             let Some(record) = self.origins.get(index) else { continue };
             let failure = Failure { stage: Stage::TaskPut, class: CLASS, error: &error };
             self.policy.log(&self.id, &failure, FailedRecord::Consumed(record));
-            letters.extend(self.dead_letters.as_ref().map(|to| to.letter(record, &failure)));
-            self.policy.tolerate(error).map_err(|error| at_records(error, [place_of(record)]))?;
+            dlq_records.extend(
+                self.dead_letters.as_ref().map(|to| to.dead_letter_record(record, &failure)),
+            );
+            self.policy
+                .tolerate(error)
+                .map_err(|error| at_records(error, [position_of(record)]))?;
         }
         match &self.dead_letters {
-            Some(dead_letters) if !letters.is_empty() => dead_letters.write(letters).await,
+            Some(dead_letters) if !dlq_records.is_empty() => dead_letters.write(dlq_records).await,
             _ => Ok(()),
         }
     }

@@ -24,7 +24,7 @@ use crate::store::{ConnectorOffsets, TaskId};
 /// The backoff after a retriable error from the source.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Time after which waiting for a topic or its brokers is logged.
-const PATIENCE: Duration = Duration::from_secs(5);
+const SEND_WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state of a running source task.
 struct SourceRun {
@@ -127,9 +127,9 @@ impl SourceRun {
                 let producer = fenced_producer(context, id, spec, settings, stop).await?;
                 let Some(producer) = producer else { return Ok(None) };
                 let boundary = Boundary::new(config, worker.offset_flush_interval);
-                let patience = worker.offset_flush_timeout;
+                let notify_timeout = worker.offset_flush_timeout;
                 let transactions =
-                    Transactions::new(id.clone(), producer.clone(), boundary, patience);
+                    Transactions::new(id.clone(), producer.clone(), boundary, notify_timeout);
                 (producer, Commits::Transactions(transactions))
             }
             _ => {
@@ -376,12 +376,12 @@ impl SourceRun {
             }
             transactions.begin()?;
             return self
-                .send_patiently(record)
+                .send_when_available(record)
                 .await
                 .map(Some)
                 .map_err(|error| unrecoverable("Unrecoverable exception trying to send", &error));
         }
-        match self.send_patiently(record).await {
+        match self.send_when_available(record).await {
             Ok(sent) => Ok(Some(sent)),
             Err(error) => refused(&self.id, self.policy.tolerates_all, error).map(|()| None),
         }
@@ -389,7 +389,7 @@ impl SourceRun {
 
     /// Sends a record, logging warnings while the brokers or the topic are unavailable. If topic
     /// creation is enabled, a deleted topic is recreated.
-    async fn send_patiently(&mut self, record: ProducerRecord) -> Result<Delivery, Error> {
+    async fn send_when_available(&mut self, record: ProducerRecord) -> Result<Delivery, Error> {
         self.sending_to.clone_from(&record.topic);
         let topic = &self.sending_to;
         let sending = self.producer.send(record);
@@ -398,7 +398,7 @@ impl SourceRun {
             return sent;
         }
         loop {
-            if let Ok(sent) = timeout(PATIENCE, &mut sending).await {
+            if let Ok(sent) = timeout(SEND_WARNING_INTERVAL, &mut sending).await {
                 return sent;
             }
             tracing::warn!(task = %self.id, topic, "records are waiting: the topic does not exist, or its brokers are not responding");

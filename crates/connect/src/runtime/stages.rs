@@ -165,20 +165,20 @@ impl Stages {
             key: header.key.clone(),
             value: header.value.clone(),
         };
-        let beside: Vec<TopicHeader> = record.headers.iter().map(header).collect();
+        let raw_headers: Vec<TopicHeader> = record.headers.iter().map(header).collect();
         let bytes = record.key.as_ref();
-        let ready = self.key.before_reading(policy, topic, &beside, bytes).await;
+        let ready = self.key.before_reading(policy, topic, &raw_headers, bytes).await;
         let convert = || {
             ready.clone()?;
-            self.key.converter.to_value_with_headers(topic, &beside, bytes)
+            self.key.converter.to_value_with_headers(topic, &raw_headers, bytes)
         };
         let key = policy.attempt(Stage::KeyConverter, self.key.class, convert, report).await?;
         let Some(key) = key else { return Ok(None) };
         let bytes = record.value.as_ref();
-        let ready = self.value.before_reading(policy, topic, &beside, bytes).await;
+        let ready = self.value.before_reading(policy, topic, &raw_headers, bytes).await;
         let convert = || {
             ready.clone()?;
-            self.value.converter.to_value_with_headers(topic, &beside, bytes)
+            self.value.converter.to_value_with_headers(topic, &raw_headers, bytes)
         };
         let value =
             policy.attempt(Stage::ValueConverter, self.value.class, convert, report).await?;

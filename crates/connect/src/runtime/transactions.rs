@@ -14,7 +14,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::{ConnectError, SourceTask};
 use tokio::time::Instant;
 
-use super::acknowledged::{InFlight, place, set, tell_committed, written_out};
+use super::acknowledged::{InFlight, notify_committed, place, set, written_out};
 use crate::store::{ConnectorOffsets, OffsetPair, TaskId};
 
 /// The record count at which a transaction is committed before its interval ends, because each
@@ -59,16 +59,21 @@ pub struct Transactions {
     offsets: Vec<OffsetPair>,
     committed_at: Instant,
     /// The timeout for notifying the source of a commit.
-    patience: Duration,
+    notify_timeout: Duration,
 }
 
 impl Transactions {
     /// Wraps a producer on which `init_transactions` has already been called.
-    pub fn new(id: TaskId, producer: Producer, boundary: Boundary, patience: Duration) -> Self {
+    pub fn new(
+        id: TaskId,
+        producer: Producer,
+        boundary: Boundary,
+        notify_timeout: Duration,
+    ) -> Self {
         let sent = Vec::new();
         let offsets = Vec::new();
         let committed_at = Instant::now();
-        Self { id, producer, boundary, is_open: false, sent, offsets, committed_at, patience }
+        Self { id, producer, boundary, is_open: false, sent, offsets, committed_at, notify_timeout }
     }
 
     /// Begins a transaction unless one is already open.
@@ -166,7 +171,7 @@ impl Transactions {
         }
         self.offsets.clear();
         offsets.copy(reached.clone()).await;
-        tell_committed(&self.id, task, &reached, self.patience).await;
+        notify_committed(&self.id, task, &reached, self.notify_timeout).await;
         Ok(())
     }
 

@@ -44,21 +44,21 @@ pub fn write(entries: &[Entry]) -> Vec<u8> {
 pub fn read(bytes: &[u8]) -> Option<Vec<Entry>> {
     let mut rest = bytes.strip_prefix(HEAD)?.get(4..)?.strip_prefix(BLOCK)?;
     let number = |rest: &mut &[u8]| {
-        let (number, behind) = rest.split_first_chunk::<4>()?;
-        *rest = behind;
+        let (number, remainder) = rest.split_first_chunk::<4>()?;
+        *rest = remainder;
         usize::try_from(u32::from_be_bytes(*number)).ok()
     };
     number(&mut rest)?;
     let count = number(&mut rest)?;
     let mut array = || -> Option<Option<Vec<u8>>> {
-        if let Some(behind) = rest.strip_prefix(NULL) {
-            rest = behind;
+        if let Some(remainder) = rest.strip_prefix(NULL) {
+            rest = remainder;
             return Some(None);
         }
         rest = rest.strip_prefix(FIRST_ARRAY).or_else(|| rest.strip_prefix(ARRAY))?;
         let len = number(&mut rest)?;
-        let (array, behind) = rest.split_at_checked(len)?;
-        rest = behind;
+        let (array, remainder) = rest.split_at_checked(len)?;
+        rest = remainder;
         Some(Some(array.to_vec()))
     };
     let mut entries = Vec::new();

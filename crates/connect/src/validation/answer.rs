@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_do_not_show_secrets() {
+    fn responses_hide_secrets() {
         let text = |name| ConfigKey::new(name, ConfigType::String, "").or_null();
         let keys = ConfigDef::new([text("connection.user"), text("connection.password")]);
         let given = Properties::from([

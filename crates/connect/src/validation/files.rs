@@ -43,11 +43,11 @@ pub fn withheld(
     let allowed = worker.properties.get(PATHS).map(String::as_str).unwrap_or_default();
     let mut allowed = allowed.split(',').map(str::trim).filter(|path| !path.is_empty());
     let real = real(Path::new(file));
-    let lies_in = |allowed: &str| {
+    let is_within = |allowed: &str| {
         let allowed = std::fs::canonicalize(allowed);
         real.as_ref().is_some_and(|real| allowed.is_ok_and(|allowed| real.starts_with(allowed)))
     };
-    if allowed.any(lies_in) {
+    if allowed.any(is_within) {
         return None;
     }
     let reason = format!(
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn workers_that_others_reach_give_away_named_files_alone() {
+    fn remotely_reachable_workers_allow_only_listed_files() {
         let folder = tempfile::tempdir().expect("a folder");
         let shared = folder.path().join("shared");
         let file = folder.path().join("secret");

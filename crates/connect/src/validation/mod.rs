@@ -59,7 +59,7 @@ pub struct Mistake {
 }
 
 /// Returns Kafka's error message for an invalid value that came from a config provider.
-pub fn hidden_mistake(name: &str) -> String {
+pub fn redacted_error(name: &str) -> String {
     format!(
         "Invalid value for configuration '{name}': the value resolved from the config provider reference failed validation"
     )
@@ -212,7 +212,7 @@ impl Validation {
         let hide = |name: &str, errors: &mut Vec<String>| {
             let written = given.get(name).filter(|written| resolved.get(name) != Some(*written))?;
             if !errors.is_empty() {
-                *errors = vec![hidden_mistake(name)];
+                *errors = vec![redacted_error(name)];
             }
             Some(written.clone())
         };

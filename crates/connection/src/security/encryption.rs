@@ -17,7 +17,7 @@ use crate::options::ConnectionOptions;
 const READ_BYTES: usize = 128 << 10;
 
 /// Both directions as one stream.
-struct Whole {
+struct JoinedStream {
     incoming: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
     outgoing: Box<dyn AsyncWrite + Send + Unpin>,
 }
@@ -31,7 +31,7 @@ pub(crate) async fn encrypt(
 ) -> Result<Stream, Error> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let incoming = BufReader::with_capacity(READ_BYTES, stream.incoming);
-    let whole = Whole { incoming, outgoing: stream.outgoing };
+    let whole = JoinedStream { incoming, outgoing: stream.outgoing };
     match tokio::time::timeout(options.connect_timeout, tls.connect(host, whole)).await {
         Ok(Ok(stream)) => {
             let (incoming, outgoing) = tokio::io::split(stream);
@@ -56,7 +56,7 @@ fn failure(address: &str, error: &io::Error) -> Error {
     }
 }
 
-impl AsyncRead for Whole {
+impl AsyncRead for JoinedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -66,7 +66,7 @@ impl AsyncRead for Whole {
     }
 }
 
-impl AsyncWrite for Whole {
+impl AsyncWrite for JoinedStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

@@ -46,9 +46,9 @@ impl std::fmt::Debug for Current {
 }
 
 /// A failed token request.
-enum Refusal {
+enum TokenRequestError {
     /// Another attempt may succeed.
-    Passing(String),
+    Transient(String),
     Final(String),
 }
 
@@ -116,8 +116,8 @@ impl Issuer {
         loop {
             let error = match self.ask().await {
                 Ok(token) => return Ok(token),
-                Err(Refusal::Final(error)) => return Err(error),
-                Err(Refusal::Passing(error)) => error,
+                Err(TokenRequestError::Final(error)) => return Err(error),
+                Err(TokenRequestError::Transient(error)) => error,
             };
             if Instant::now() + backoff >= deadline {
                 return Err(error);
@@ -128,17 +128,24 @@ impl Issuer {
         }
     }
 
-    async fn ask(&self) -> Result<String, Refusal> {
-        let assertion =
-            self.credentials.assertion().map(assertion).transpose().map_err(Refusal::Final)?;
+    async fn ask(&self) -> Result<String, TokenRequestError> {
+        let assertion = self
+            .credentials
+            .assertion()
+            .map(assertion)
+            .transpose()
+            .map_err(TokenRequestError::Final)?;
         let request = self.credentials.request(assertion.as_deref());
         let mut headers = vec![("Content-Type", "application/x-www-form-urlencoded")];
         headers.extend(request.authorization.as_deref().map(|value| ("Authorization", value)));
-        let response =
-            self.endpoint.post(&headers, request.body.clone()).await.map_err(Refusal::Passing)?;
+        let response = self
+            .endpoint
+            .post(&headers, request.body.clone())
+            .await
+            .map_err(TokenRequestError::Transient)?;
         match response.status() {
             StatusCode::OK | StatusCode::CREATED => token_from_response(response.body())
-                .map_err(|error| Refusal::Final(error.to_string())),
+                .map_err(|error| TokenRequestError::Final(error.to_string())),
             status => {
                 // According to the OAuth standard, an error response contains no secrets.
                 let body: String = response.body().chars().take(SHOWN_MAX).collect();
@@ -147,10 +154,14 @@ impl Issuer {
                      response",
                     status.as_u16()
                 );
-                let is_passing = !status.is_client_error()
+                let is_transient = !status.is_client_error()
                     || [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS]
                         .contains(&status);
-                Err(if is_passing { Refusal::Passing(error) } else { Refusal::Final(error) })
+                Err(if is_transient {
+                    TokenRequestError::Transient(error)
+                } else {
+                    TokenRequestError::Final(error)
+                })
             }
         }
     }

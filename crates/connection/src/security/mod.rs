@@ -133,7 +133,7 @@ mod tests {
                          username=\"alice\" password=\"secret\";";
 
     #[test]
-    fn protocol_tells_which_settings_count() {
+    fn security_protocol_determines_which_settings_apply() {
         let of_all = [
             ("sasl.mechanism", "PLAIN"),
             ("sasl.jaas.config", PLAIN),
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_in_kafkas_words() {
+    fn invalid_settings_return_kafkas_error_messages() {
         let sasl = ("security.protocol", "SASL_PLAINTEXT");
         let cases: [(&[(&str, &str)], &str); 5] = [
             (

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_are_replaced_late_in_their_life_but_in_time() {
+    fn tokens_are_refreshed_shortly_before_expiry() {
         const MINUTE: i64 = 60_000;
         let refresh = Refresh::new(&|_| None);
         // lifetime, random number, time until the refresh

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mistakes_are_told_in_kafkas_words() {
+    fn invalid_settings_return_kafkas_error_messages() {
         let cases = [
             ("sasl.login.refresh.window.factor", "0.4", "Value must be at least 0.5"),
             ("sasl.login.refresh.window.factor", "2.0", "Value must be no more than 1.0"),

@@ -30,8 +30,8 @@ pub struct CdcConfig {
     /// Custom `SELECT` statements for the initial snapshot, by qualified table name.
     pub selects: BTreeMap<String, String>,
     /// Tables to include in the initial snapshot; empty means all.
-    pub first_copy: Names,
-    pub lock_patience: Duration,
+    pub snapshot_tables: Names,
+    pub lock_timeout: Duration,
     pub skips_unchanged: bool,
     tables_max: Option<usize>,
     /// Whether exceeding `tables_max` fails the task.
@@ -73,11 +73,11 @@ impl CdcConfig {
             masks: Masks::new(properties)?,
             keys: KeyColumns::new(&settings.string(KEY_COLUMNS))?,
             selects: selects(settings, properties)?,
-            first_copy: Names::new(
+            snapshot_tables: Names::new(
                 "snapshot.include.collection.list",
                 &settings.list("snapshot.include.collection.list").join(","),
             )?,
-            lock_patience: millis("snapshot.lock.timeout.ms"),
+            lock_timeout: millis("snapshot.lock.timeout.ms"),
             skips_unchanged: settings.flag("skip.messages.without.change"),
             tables_max: Some(number("guardrail.collections.max") as usize).filter(|max| *max > 0),
             limits_tables: settings.text("guardrail.collections.limit.action") == Some("fail"),

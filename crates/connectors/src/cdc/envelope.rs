@@ -134,7 +134,7 @@ pub fn envelope_schema(name: &str, row: &Arc<Schema>, source: Arc<Schema>) -> Sc
 
 /// Returns the `source.snapshot` marker for a row of the initial snapshot. In each pair, the first
 /// flag refers to the row's table and the second to the whole snapshot.
-pub fn copy_marker(is_first: (bool, bool), is_last: (bool, bool)) -> &'static str {
+pub fn snapshot_marker(is_first: (bool, bool), is_last: (bool, bool)) -> &'static str {
     match (is_first, is_last) {
         (_, (_, true)) => "last",
         ((_, true), _) => "first",

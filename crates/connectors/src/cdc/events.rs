@@ -57,11 +57,11 @@ impl TableEvents {
         let field = |column: &EventColumn| {
             Field::new(naming.field(&column.name), Arc::clone(&column.schema))
         };
-        let place = |name: &String| columns.iter().position(|(column, _)| column.name == *name);
-        let places: Vec<usize> = key.iter().filter_map(place).collect();
-        let key = (!places.is_empty()).then(|| {
-            let fields = places.iter().map(|place| field(&columns[*place].0)).collect();
-            (Arc::new(Schema::structure(fields).named(&named("Key"))), places)
+        let index = |name: &String| columns.iter().position(|(column, _)| column.name == *name);
+        let indexes: Vec<usize> = key.iter().filter_map(index).collect();
+        let key = (!indexes.is_empty()).then(|| {
+            let fields = indexes.iter().map(|index| field(&columns[*index].0)).collect();
+            (Arc::new(Schema::structure(fields).named(&named("Key"))), indexes)
         });
         let shown = columns
             .iter()
@@ -89,21 +89,21 @@ impl TableEvents {
 
     /// Returns the record key for a row, or null if the table has no key.
     pub fn key(&self, row: &[Value]) -> SchemaAndValue {
-        let Some((schema, places)) = &self.key else { return SchemaAndValue::NULL };
+        let Some((schema, indexes)) = &self.key else { return SchemaAndValue::NULL };
         // Keys are not truncated, because two rows could end up with the same key.
-        let value = |place: &usize| match &self.columns[*place] {
-            (column, Some(mask @ Mask::Hash(_))) => mask.apply(&row[*place], column.length),
-            _ => row[*place].clone(),
+        let value = |index: &usize| match &self.columns[*index] {
+            (column, Some(mask @ Mask::Hash(_))) => mask.apply(&row[*index], column.length),
+            _ => row[*index].clone(),
         };
-        let values = places.iter().map(value).collect();
+        let values = indexes.iter().map(value).collect();
         let key = Struct { schema: Arc::clone(schema), values };
         SchemaAndValue { schema: Some(Arc::clone(schema)), value: Value::Struct(key) }
     }
 
     /// Returns the names of the key columns.
     pub fn key_columns(&self) -> Vec<&str> {
-        let places = self.key.iter().flat_map(|(_, places)| places);
-        places.map(|place| self.columns[*place].0.name.as_str()).collect()
+        let indexes = self.key.iter().flat_map(|(_, indexes)| indexes);
+        indexes.map(|index| self.columns[*index].0.name.as_str()).collect()
     }
 
     /// Returns the records for a change. A delete is followed by a tombstone, if enabled, and a key
@@ -146,9 +146,9 @@ impl TableEvents {
     }
 
     fn is_same_key(&self, before: &[Value], after: &[Value]) -> bool {
-        let mut places = self.key.iter().flat_map(|(_, places)| places);
+        let mut indexes = self.key.iter().flat_map(|(_, indexes)| indexes);
         // Truncated hashes of different values may be equal.
-        places.all(|place| before[*place] == after[*place]) || self.key(before) == self.key(after)
+        indexes.all(|index| before[*index] == after[*index]) || self.key(before) == self.key(after)
     }
 
     /// Builds a single change event.

@@ -36,13 +36,13 @@ impl Adjustment {
         }
     }
 
-    fn apply(self, name: &str, has_points: bool) -> String {
+    fn apply(self, name: &str, allows_dots: bool) -> String {
         let mut adjusted = String::with_capacity(name.len());
         for (index, character) in name.chars().enumerate() {
             let is_valid = character.is_ascii_alphabetic()
                 || (character == '_' && self != Adjustment::AvroUnicode)
                 || (index > 0 && character.is_ascii_digit())
-                || (index > 0 && has_points && character == '.');
+                || (index > 0 && allows_dots && character == '.');
             match self {
                 _ if is_valid => adjusted.push(character),
                 Adjustment::None => adjusted.push(character),

@@ -18,14 +18,14 @@ use crate::outbound::{Failure, client_tls};
 
 /// Transient error codes: timeouts; memory, disk and part limits; unreachable replicas or Keeper;
 /// and read-only tables.
-const PASSING: [u32; 22] = [
+const TRANSIENT_CODES: [u32; 22] = [
     3, 107, 159, 164, 202, 203, 209, 210, 225, 236, 241, 242, 243, 252, 279, 285, 286, 319, 394,
     425, 473, 999,
 ];
 /// Codes for a table or a database that does not exist.
 const MISSING: [u32; 2] = [60, 81];
 /// Codes for rows that can't be parsed, do not fit their columns, or violate a constraint.
-const OF_ROWS: [u32; 28] = [
+const ROW_ERROR_CODES: [u32; 28] = [
     6, 25, 26, 27, 32, 33, 38, 41, 53, 69, 70, 72, 117, 128, 130, 131, 153, 190, 321, 349, 376,
     395, 407, 467, 469, 675, 676, 691,
 ];
@@ -37,7 +37,7 @@ const TOO_WIDE: &str = "Too many partitions for single INSERT";
 
 const TOKEN: &str = "insert_deduplication_token";
 /// Default settings for each insert, applied if the server supports them.
-const USUAL_SETTINGS: [(&str, &str); 5] = [
+const DEFAULT_INSERT_SETTINGS: [(&str, &str); 5] = [
     ("input_format_skip_unknown_fields", "1"),
     ("date_time_input_format", "best_effort"),
     ("async_insert", "0"),
@@ -133,12 +133,12 @@ impl Server {
     }
 
     async fn known_settings(&self) -> Result<Vec<(&'static str, &'static str)>, Refusal> {
-        let names = USUAL_SETTINGS.map(|(name, _)| format!("'{name}'")).join(", ");
+        let names = DEFAULT_INSERT_SETTINGS.map(|(name, _)| format!("'{name}'")).join(", ");
         let rows = self
             .query(&format!("SELECT name FROM system.settings WHERE name IN ({names})"))
             .await?;
         let has = |name: &str| rows.iter().any(|row| row.get("name") == Some(&name.into()));
-        Ok(USUAL_SETTINGS.into_iter().filter(|(name, _)| has(name)).collect())
+        Ok(DEFAULT_INSERT_SETTINGS.into_iter().filter(|(name, _)| has(name)).collect())
     }
 
     async fn query(&self, statement: &str) -> Result<Vec<Json>, Refusal> {
@@ -146,7 +146,7 @@ impl Server {
         let answer = self.post(&BTreeMap::new(), body, self.query_timeout).await?;
         let lines = answer.body().split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
         let rows: Result<_, _> = lines.map(Json::parse).collect();
-        rows.map_err(|_| Refusal::Other(Failure::of_answer(&self.url, &answer)))
+        rows.map_err(|_| Refusal::Other(Failure::from_response(&self.url, &answer)))
     }
 
     async fn post(
@@ -177,17 +177,17 @@ impl Server {
 }
 
 fn refusal(server: &str, answer: &Response<Bytes>) -> Refusal {
-    let failure = Failure::of_answer(server, answer);
+    let failure = Failure::from_response(server, answer);
     let text = String::from_utf8_lossy(answer.body());
     let code =
         text.split_once("Code: ").and_then(|(_, rest)| rest.split([',', '.']).next()?.parse().ok());
     // A response without an error code comes from a proxy.
     let Some(code) = code else { return Refusal::Other(failure) };
     let message = failure.error.message;
-    let passes = PASSING.contains(&code);
+    let passes = TRANSIENT_CODES.contains(&code);
     // A server that runs out of memory or time names the row that it was reading.
     let is_about_rows = ABOUT_ROWS.iter().any(|words| text.contains(words)) && !passes;
-    if OF_ROWS.contains(&code) || is_about_rows || text.contains(TOO_WIDE) {
+    if ROW_ERROR_CODES.contains(&code) || is_about_rows || text.contains(TOO_WIDE) {
         Refusal::Rows(ConnectError::data(message))
     } else if MISSING.contains(&code) {
         Refusal::Missing(ConnectError::retriable(message).into())

@@ -138,7 +138,7 @@ fn hash(bytes: &[u8]) -> u64 {
 
 /// Returns whether `name` is a rotated form of `original`, such as `access.log.1`,
 /// `access-20261130.log` or `access.log.old` for `access.log`.
-pub fn is_put_aside(name: &str, original: &str) -> bool {
+pub fn is_rotated_name(name: &str, original: &str) -> bool {
     let starts = name.char_indices().filter(|(_, one)| matches!(one, '.' | '-' | '_'));
     starts.map(|(at, _)| name.split_at(at)).any(|(before, rest)| {
         let ending = original.strip_prefix(before);
@@ -198,10 +198,10 @@ mod tests {
         for name in
             ["a.log.1", "a-20261130.log", "a.1.log", "a.log.old", "a_2026-11-30.log", "a.log-1.bak"]
         {
-            assert!(is_put_aside(name, "a.log"), "{name}");
+            assert!(is_rotated_name(name, "a.log"), "{name}");
         }
         for name in ["a.log", "b.log", "b.log.1", "ab.log", "a-east.log", "a.log.gz", "a..log"] {
-            assert!(!is_put_aside(name, "a.log"), "{name}");
+            assert!(!is_rotated_name(name, "a.log"), "{name}");
         }
     }
 }

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
 
-use super::content::{Content, is_part, is_put_aside, is_rotation, matches};
+use super::content::{Content, is_part, is_rotated_name, is_rotation, matches};
 use super::lines::{Line, Lines};
 use super::source::{FileLine, LineReader};
 
@@ -25,10 +25,10 @@ const DEFAULT_PATTERN: &str = "*.log";
 /// File timestamps can lag slightly behind the system clock.
 const CLOCK_SLACK: Duration = Duration::from_secs(1);
 /// How long to keep tailing an idle file that was moved out of the directory.
-const MOVED_REST: Duration = Duration::from_secs(600);
+const MOVED_IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The time after which a suspected copy is treated as an independent file, if it has not grown and
 /// the original has not been truncated.
-const COPY_REST: Duration = Duration::from_secs(10);
+const COPY_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A file that is being tailed.
 struct Followed {
@@ -177,7 +177,7 @@ impl Directory {
             }
             let gone_since = *known.gone_since.get_or_insert_with(Instant::now);
             let is_deleted = known.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0);
-            let is_kept = !is_deleted && gone_since.elapsed() < MOVED_REST;
+            let is_kept = !is_deleted && gone_since.elapsed() < MOVED_IDLE_TIMEOUT;
             if !is_kept {
                 ended.push(known.partition());
                 let last = known.lines.last_line();
@@ -199,7 +199,7 @@ impl Directory {
     fn follow_again(&mut self, path: &Path, known: Remembered) {
         let Some(file) = opened(path) else { return };
         let is_same = known.path == path
-            || is_put_aside(&name_of(path), &name_of(&known.path))
+            || is_rotated_name(&name_of(path), &name_of(&known.path))
             || known.content.is_in(&file).unwrap_or(true);
         if is_same {
             self.followed.push(Followed::new(known.path, known.inode, file, known.content));
@@ -228,10 +228,10 @@ impl Directory {
     fn is_copy(&mut self, name: &str, inode: u64, file: &File) -> std::io::Result<bool> {
         let mut is_growing = false;
         for known in &self.followed {
-            if !is_put_aside(name, &name_of(&known.path)) {
+            if !is_rotated_name(name, &name_of(&known.path)) {
                 continue;
             }
-            if known.was_cut()? {
+            if known.was_truncated()? {
                 if known.content.is_in(file)? {
                     return Ok(true);
                 }
@@ -245,12 +245,12 @@ impl Directory {
             *known_len = len;
             *since = Instant::now();
         }
-        Ok(is_growing && since.elapsed() < COPY_REST)
+        Ok(is_growing && since.elapsed() < COPY_IDLE_TIMEOUT)
     }
 
     /// Handles a truncated file by continuing in its copy at the same position and restarting the
     /// original.
-    fn replace_cut(&mut self, index: usize) -> std::io::Result<()> {
+    fn handle_truncation(&mut self, index: usize) -> std::io::Result<()> {
         let cut = &self.followed[index];
         let path = cut.path.clone();
         let content = cut.content;
@@ -301,7 +301,7 @@ impl Directory {
             let Ok(file) = File::open(entry.path()) else { continue };
             let name = entry.file_name().to_string_lossy().into_owned();
             let is_candidate =
-                is_put_aside(&name, &name_of(&cut.path)) || !matches(&self.pattern, &name);
+                is_rotated_name(&name, &name_of(&cut.path)) || !matches(&self.pattern, &name);
             let modified = (metadata.mtime(), metadata.mtime_nsec());
             if is_candidate
                 && cut.content.is_in(&file)?
@@ -318,9 +318,9 @@ impl Directory {
         self.turn = (self.turn + 1) % self.followed.len();
         let failed = |known: &Followed, error| unreadable(&known.path, &error);
         let next = &self.followed[self.turn];
-        if next.was_cut().map_err(|error| failed(next, error))? {
+        if next.was_truncated().map_err(|error| failed(next, error))? {
             let path = next.path.clone();
-            self.replace_cut(self.turn).map_err(|error| unreadable(&path, &error))?;
+            self.handle_truncation(self.turn).map_err(|error| unreadable(&path, &error))?;
         }
         let next = &mut self.followed[self.turn];
         next.read(lines_max).map_err(|error| failed(next, error))
@@ -401,7 +401,7 @@ impl Followed {
     }
 
     /// Returns whether the file no longer contains the data that was read.
-    fn was_cut(&self) -> std::io::Result<bool> {
+    fn was_truncated(&self) -> std::io::Result<bool> {
         Ok(!self.content.is_in(&self.file)?)
     }
 

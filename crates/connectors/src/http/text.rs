@@ -35,8 +35,8 @@ pub fn encoded(value: &str) -> String {
 
 /// Returns the host and port of a URL.
 pub fn server(url: &str) -> &str {
-    let behind = url.split_once("://").map_or("", |(_, behind)| behind);
-    behind.split(['/', '?']).next().unwrap_or_default()
+    let remainder = url.split_once("://").map_or("", |(_, remainder)| remainder);
+    remainder.split(['/', '?']).next().unwrap_or_default()
 }
 
 /// Validates a URL that may contain variables.
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_name_their_server_without_variables_and_logins() {
+    fn url_hosts_cannot_contain_variables_or_credentials() {
         for url in ["http://h.invalid", "https://[::1]:1/a b/${key}?x=${topic}"] {
             assert_eq!(check_url(url), Ok(()), "{url}");
         }
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_and_codes_are_read_and_mistakes_show_no_value() {
+    fn headers_and_codes_are_parsed_and_errors_hide_values() {
         let read = headers("A: x:y|B:z|".split('|')).expect("valid");
         assert_eq!((read.len(), read["a"].as_bytes()), (2, &b"x:y"[..]));
         for wrong in ["Bearer xyzzy", "A:xy\nzzy", "xy zzy:1"] {

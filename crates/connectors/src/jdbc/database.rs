@@ -19,7 +19,7 @@ const MYSQL: &str = "MySqlDatabaseDialect";
 /// Vendor of the emulated connector. Aiven's is a fork of Confluent's with some additional
 /// settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Maker {
+pub enum Vendor {
     Confluent,
     Aiven,
 }

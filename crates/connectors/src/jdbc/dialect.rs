@@ -51,13 +51,13 @@ impl TableName {
         let mut rest = full;
         while !rest.is_empty() {
             let quoted = rest.strip_prefix(quote).and_then(|inner| inner.split_once(quote));
-            let (part, behind) = match quoted {
+            let (part, remainder) = match quoted {
                 Some((part, "")) => (part, ""),
-                Some((part, behind)) if behind.starts_with('.') => (part, &behind[1..]),
+                Some((part, remainder)) if remainder.starts_with('.') => (part, &remainder[1..]),
                 _ => rest.split_once('.').unwrap_or((rest, "")),
             };
             parts.push(part);
-            rest = behind;
+            rest = remainder;
         }
         let is_whole = full.ends_with('.') || parts.iter().any(|part| part.is_empty());
         let (schema, name) = match parts.as_slice() {

@@ -139,7 +139,7 @@ fn selected(file: &Properties, is_selected: impl Fn(&str) -> bool) -> Properties
     named.map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
-fn behind_prefix(file: &Properties, prefix: &str) -> Properties {
+fn with_prefix_stripped(file: &Properties, prefix: &str) -> Properties {
     let named = file
         .iter()
         .filter_map(|(key, value)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone())));
@@ -154,7 +154,7 @@ fn add_missing(properties: &mut Properties, pairs: impl IntoIterator<Item = (Str
 
 /// Returns a cluster's properties, with the shared client settings copied under each client prefix.
 fn cluster(file: &Properties, alias: &str) -> Properties {
-    let mut properties = behind_prefix(file, &format!("{alias}."));
+    let mut properties = with_prefix_stripped(file, &format!("{alias}."));
     let own = selected(&properties, is_shared_by_clients);
     let general = selected(file, is_shared_by_clients);
     for (key, value) in own.iter().chain(&general) {
@@ -209,7 +209,7 @@ fn connector(
     ];
     let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
     add_missing(&mut properties, defaults.map(owned));
-    properties.extend(behind_prefix(file, &format!("{source}->{target}.")));
+    properties.extend(with_prefix_stripped(file, &format!("{source}->{target}.")));
     add_missing(&mut properties, [owned(("enabled", "false"))]);
     properties
 }

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn the_identity_policy_renames_heartbeats_alone() {
+    fn the_identity_policy_renames_only_heartbeats() {
         let policy = policy(true, ".");
         assert_eq!(policy.remote_topic("orders"), "orders");
         assert_eq!(policy.source_of("orders"), Some("east"));

@@ -241,16 +241,16 @@ impl MirrorConfig {
     /// for the client type, and for that client type on that cluster.
     fn client(&self, side: Side, kind: &str, role: &str) -> Result<Properties, ConnectError> {
         let side = side.name();
-        let behind = |prefix: &str| {
+        let with_prefix = |prefix: &str| {
             let named = self.properties.iter().filter_map(|(key, value)| {
                 Some((key.strip_prefix(prefix)?.to_owned(), value.clone()))
             });
             named.collect::<Properties>()
         };
-        let mut client = behind(&format!("{side}.cluster."));
+        let mut client = with_prefix(&format!("{side}.cluster."));
         client.retain(|key, _| is_for_all_clients(key));
-        client.extend(behind(&format!("{kind}.")));
-        client.extend(behind(&format!("{side}.{kind}.")));
+        client.extend(with_prefix(&format!("{kind}.")));
+        client.extend(with_prefix(&format!("{side}.{kind}.")));
         // `consumer.poll.timeout.ms` and `admin.timeout.ms` configure the connector, and overrides configure the
         // clients of the worker.
         client.retain(|key, _| {

@@ -202,7 +202,7 @@ impl MirrorSourceTask {
                 [(Aspect::Configs, "sync.topic.configs"), (Aspect::Acls, "sync.topic.acls")]
             {
                 if let Some(interval) = config.interval(key) {
-                    background.spawn(synchronise(Arc::clone(&topics), aspect, interval));
+                    background.spawn(sync_periodically(Arc::clone(&topics), aspect, interval));
                 }
             }
         }
@@ -367,7 +367,7 @@ enum Aspect {
 }
 
 /// Replicates an aspect of all topics now and after each interval. A failed attempt is retried sooner.
-async fn synchronise(topics: Arc<TopicReplicator>, aspect: Aspect, interval: Duration) {
+async fn sync_periodically(topics: Arc<TopicReplicator>, aspect: Aspect, interval: Duration) {
     let interval = interval.max(RETRY_PAUSE_MIN);
     let mut retry = RETRY_PAUSE_MIN;
     loop {

@@ -110,10 +110,9 @@ fn insert(pairs: &mut [Pair; PAIRS], latest: Pair) {
             let old = original[candidate];
             let is_old_recent = is_recent(pairs[previous], old, previous, current);
             let is_apart_before = is_apart(pairs[previous], old, previous);
-            let is_apart_behind =
-                current + 1 >= PAIRS || is_apart(old, pairs[current + 1], current);
+            let is_apart_after = current + 1 >= PAIRS || is_apart(old, pairs[current + 1], current);
             let is_repeated = candidate + 1 < PAIRS && old == original[candidate + 1];
-            let is_taken = is_old_recent && is_apart_before && is_apart_behind;
+            let is_taken = is_old_recent && is_apart_before && is_apart_after;
             if is_taken {
                 replacement = old;
             }

@@ -72,10 +72,10 @@ fn sink(settings: &str, key: &str, value: &str) -> String {
 }
 
 #[test]
-fn records_and_writes_are_those_of_the_original() {
+fn records_and_writes_match_the_java_connector() {
     let mut lines = GOLDEN.lines().peekable();
     let mut events = Vec::new();
-    let mut mistakes = Vec::new();
+    let mut mismatches = Vec::new();
     while let Some(line) = lines.next() {
         let answers = match line.split(" | ").collect::<Vec<_>>()[..] {
             ["source", settings] => source(settings, &events),
@@ -95,10 +95,10 @@ fn records_and_writes_are_those_of_the_original() {
                 .map(|line| &line[2..])
                 .collect();
         if answers != recorded {
-            mistakes.push(format!("{line}\n{}\n{}", recorded.join("\n"), answers.join("\n")));
+            mismatches.push(format!("{line}\n{}\n{}", recorded.join("\n"), answers.join("\n")));
         }
     }
-    assert!(mistakes.is_empty(), "{}", mistakes.join("\n\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n\n"));
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn ids_that_would_find_other_documents_are_refused() {
 }
 
 #[test]
-fn marked_fields_stay_and_arrays_are_cut() {
+fn unavailable_fields_are_preserved_and_arrays_are_truncated() {
     let marked = sink("", "null", r#"{"_id":"a","large":"__debezium_unavailable_value"}"#);
     assert_eq!(marked, r#"d.t | {"q": {"_id": "a"}, "u": {"$set": {"_id": "a"}}, "upsert": true}"#);
     let handler = "change.data.capture.handler=~sink.cdc.mongodb.ChangeStreamHandler";
@@ -123,7 +123,7 @@ fn marked_fields_stay_and_arrays_are_cut() {
 }
 
 #[test]
-fn settings_that_are_not_served_are_refused_with_the_reason() {
+fn unsupported_settings_are_rejected_with_a_reason() {
     let cases: [(&dyn Connector, &str, &str); 10] = [
         (&MongoSink, "csfle.enabled=true", "not encrypted"),
         (&MongoSink, "topic.override.a.b.timeseries.timefield=at", "beforehand"),

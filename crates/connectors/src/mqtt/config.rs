@@ -195,15 +195,18 @@ pub struct ClientConfig {
 }
 
 impl ClientConfig {
-    /// Parses the settings and loads the TLS stores. `lasting` is the connector's name if the
+    /// Parses the settings and loads the TLS stores. `persistent_name` is the connector's name if the
     /// session is persistent.
     ///
     /// # Errors
     /// Fails if a store cannot be read or would be unused, or a string is too long.
-    pub fn new(settings: &Settings, lasting: Option<&str>) -> Result<ClientConfig, ConnectError> {
+    pub fn new(
+        settings: &Settings,
+        persistent_name: Option<&str>,
+    ) -> Result<ClientConfig, ConnectError> {
         let given = |key: &str| Some(settings.string(key)).filter(|value| !value.is_empty());
         let number = |key: &str| settings.number(key).unwrap_or_default().unsigned_abs();
-        let client_id = given(CLIENT_ID).unwrap_or_else(|| match lasting {
+        let client_id = given(CLIENT_ID).unwrap_or_else(|| match persistent_name {
             Some(name) => format!("ottla-{name}"),
             // The ID must be unique, because a server disconnects a client when another client
             // connects with the same ID.
@@ -214,7 +217,7 @@ impl ClientConfig {
             client_id,
             user: settings.string("mqtt.username"),
             password: settings.secret("mqtt.password"),
-            is_clean: lasting.is_none(),
+            is_clean: persistent_name.is_none(),
             qos: number("mqtt.qos") as u8,
             timeout: Duration::from_secs(number("mqtt.connect.timeout.seconds")),
             keep_alive_seconds: number("mqtt.keepalive.interval.seconds") as u16,

@@ -26,7 +26,7 @@ pub struct Connection {
     socket: Box<dyn Socket>,
     decoder: Decoder,
     /// The read timeout, and the current read deadline.
-    patience: Duration,
+    io_timeout: Duration,
     deadline: Instant,
 }
 
@@ -52,8 +52,8 @@ impl Connection {
         tls: Option<&ClientTls>,
     ) -> Result<Connection, ConnectError> {
         let name = format!("MQTT server {address}");
-        let patience = config.timeout;
-        let deadline = Instant::now() + patience;
+        let io_timeout = config.timeout;
+        let deadline = Instant::now() + io_timeout;
         let socket = until(deadline, address.connect(tls))
             .await
             .map_err(|error| connection_failure(&name, &error))?;
@@ -61,7 +61,7 @@ impl Connection {
         let is_closed = false;
         let decoder = Decoder::default();
         let mut connection =
-            Connection { name, has_session, is_closed, socket, decoder, patience, deadline };
+            Connection { name, has_session, is_closed, socket, decoder, io_timeout, deadline };
         let mut out = Vec::new();
         let login = (config.user.as_str(), config.password.reveal());
         packet::connect(
@@ -81,8 +81,8 @@ impl Connection {
             // An idle server sends nothing but ping responses.
             0 => Ok(Connection {
                 has_session,
-                patience: patience + config.ping_pause(),
-                deadline: Instant::now() + patience,
+                io_timeout: io_timeout + config.ping_pause(),
+                deadline: Instant::now() + io_timeout,
                 ..connection
             }),
             1 => Err(ConnectError::connect(refused("it does not speak MQTT 3.1.1"))),
@@ -102,7 +102,7 @@ impl Connection {
     /// The connection is lost.
     pub async fn send(&mut self, packets: &[u8]) -> Result<(), ConnectError> {
         let socket = &mut self.socket;
-        let deadline = Instant::now() + self.patience;
+        let deadline = Instant::now() + self.io_timeout;
         let sending = async {
             socket.write_all(packets).await?;
             socket.flush().await
@@ -117,7 +117,7 @@ impl Connection {
     /// Fails if the connection is lost.
     pub async fn ask(&mut self, packets: &[u8]) -> Result<(), ConnectError> {
         self.send(packets).await?;
-        self.deadline = Instant::now() + self.patience;
+        self.deadline = Instant::now() + self.io_timeout;
         Ok(())
     }
 
@@ -134,7 +134,7 @@ impl Connection {
             let read = until(self.deadline, self.socket.read_buf(&mut self.decoder.buffer)).await;
             match read {
                 Ok(0) => return Err(self.failed(&io::ErrorKind::UnexpectedEof.into())),
-                Ok(_) => self.deadline = Instant::now() + self.patience,
+                Ok(_) => self.deadline = Instant::now() + self.io_timeout,
                 Err(error) => return Err(self.failed(&error)),
             }
         }

@@ -197,11 +197,11 @@ impl Decoder {
 /// Returns the first packet's fixed header size and remaining length.
 fn sizes(bytes: &[u8]) -> Result<Option<(usize, usize)>, Malformed> {
     let mut size = 0;
-    for place in 0..4 {
-        let Some(byte) = bytes.get(1 + place) else { return Ok(None) };
-        size |= usize::from(byte & 0x7f) << (7 * place);
+    for index in 0..4 {
+        let Some(byte) = bytes.get(1 + index) else { return Ok(None) };
+        size |= usize::from(byte & 0x7f) << (7 * index);
         if byte & 0x80 == 0 {
-            return Ok(Some((2 + place, size)));
+            return Ok(Some((2 + index, size)));
         }
     }
     Err(Malformed)

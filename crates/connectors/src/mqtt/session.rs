@@ -11,7 +11,7 @@ use super::config::ClientConfig;
 use super::connection::Connection;
 use super::packet::{self, Message, PACKET_BYTES_MAX, PINGREQ, Packet, Step};
 use super::retries::Retries;
-use super::unanswered::Unanswered;
+use super::unanswered::PendingAcks;
 
 /// An event that the session sends to the task.
 pub enum Event {
@@ -38,7 +38,7 @@ pub struct Session {
     pub tolerates: bool,
     pub retries: Retries,
     /// This also bounds `events`, because every message in that channel is tracked here.
-    pub unanswered: Unanswered,
+    pub unanswered: PendingAcks,
     pub events: mpsc::UnboundedSender<Event>,
     /// The number of records that Kafka has acknowledged, and the number acknowledged to the
     /// server.

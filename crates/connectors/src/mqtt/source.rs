@@ -23,10 +23,10 @@ use super::config::{CLEAN_SESSION, ClientConfig, is_text, source_definition};
 use super::packet::Message;
 use super::retries::Retries;
 use super::session::{Event, Session};
-use super::unanswered::Unanswered;
+use super::unanswered::PendingAcks;
 
 /// How long to wait for acknowledgments to be sent after a commit, which may be the task's last.
-const ANSWER_PATIENCE: Duration = Duration::from_millis(500);
+const ACK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Confluent's `MqttSourceConnector`.
 pub struct MqttSource;
@@ -125,7 +125,7 @@ impl MqttTask {
             tolerates: tolerance.is_some_and(|value| value.trim().eq_ignore_ascii_case("all")),
             retries: Retries::new(config.retry_time_max),
             config,
-            unanswered: Unanswered::new(count("records.buffer.queue.size")),
+            unanswered: PendingAcks::new(count("records.buffer.queue.size")),
             events: event_sender,
             written: written_receiver,
             answered: answered_sender,
@@ -214,8 +214,7 @@ impl SourceTask for MqttTask {
             let written = *self.written.borrow();
             // Messages that are not acknowledged in time are redelivered.
             let _ =
-                timeout(ANSWER_PATIENCE, self.answered.wait_for(|answered| *answered >= written))
-                    .await;
+                timeout(ACK_TIMEOUT, self.answered.wait_for(|answered| *answered >= written)).await;
         })
     }
 }

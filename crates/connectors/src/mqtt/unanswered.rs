@@ -19,7 +19,7 @@ struct Held {
 
 /// The held messages in arrival order, which is the order in which MQTT requires them to be
 /// acknowledged.
-pub struct Unanswered {
+pub struct PendingAcks {
     messages: VecDeque<Held>,
     messages_max: usize,
     bytes: usize,
@@ -27,9 +27,9 @@ pub struct Unanswered {
     records: i64,
 }
 
-impl Unanswered {
-    pub fn new(messages_max: usize) -> Unanswered {
-        Unanswered { messages: VecDeque::new(), messages_max, bytes: 0, records: 0 }
+impl PendingAcks {
+    pub fn new(messages_max: usize) -> PendingAcks {
+        PendingAcks { messages: VecDeque::new(), messages_max, bytes: 0, records: 0 }
     }
 
     /// True while another message may be read.
@@ -81,14 +81,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_answered_behind_their_records_and_on_their_own_connection() {
+    fn messages_are_acknowledged_after_their_records_on_the_same_connection() {
         let message = |qos, id| Message { qos, id, is_duplicate: true, ..Message::default() };
-        let answers = |unanswered: &mut Unanswered, written| {
+        let answers = |unanswered: &mut PendingAcks, written| {
             let mut out = Vec::new();
             unanswered.answer(written, &mut out);
             out
         };
-        let mut unanswered = Unanswered::new(4);
+        let mut unanswered = PendingAcks::new(4);
         for (qos, id, has_record) in [(1, 7, true), (0, 0, true), (2, 8, false), (1, 9, true)] {
             assert!(unanswered.has_room() && !unanswered.is_repeated(&message(qos, id)));
             unanswered.hold(&message(qos, id), has_record);

@@ -86,7 +86,7 @@ impl Cluster {
 
     /// Converts the most recent response to a failure.
     pub fn failure(&self, answer: &Response<Bytes>) -> Failure {
-        Failure::of_answer(&self.urls[self.current], answer)
+        Failure::from_response(&self.urls[self.current], answer)
     }
 
     fn request(

@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_cannot_be_served_are_refused_without_their_secrets() {
+    fn unsupported_settings_are_rejected_without_exposing_secrets() {
         let stream = ("data.stream.enabled", "true");
         let delete = ("behavior.on.null.values", "delete");
         for (vendor, pairs, expected) in [

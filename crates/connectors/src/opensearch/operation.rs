@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_give_ids_with_versions_and_places_ids_without() {
+    fn only_key_based_ids_are_versioned() {
         let record = record("5", r#"{"a":[1]}"#, 9);
         let by_key =
             "{'index':{'_index':'t','_id':'5','version':9,'version_type':'external'}}|{'a':[1]}|";

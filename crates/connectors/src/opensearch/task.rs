@@ -82,9 +82,9 @@ impl SearchTask {
         }
         let mut rest = &pending[..];
         while !rest.is_empty() {
-            let (request, behind) = rest.split_at(self.request_length(rest));
+            let (request, remaining) = rest.split_at(self.request_length(rest));
             self.send(request).await?;
-            rest = behind;
+            rest = remaining;
         }
         Ok(())
     }

@@ -155,7 +155,7 @@ fn refused(task: &mut SearchTask) -> Vec<usize> {
 }
 
 #[tokio::test]
-async fn items_that_meet_429_are_repeated_with_the_later_ones_of_their_keys_alone() {
+async fn throttled_items_are_retried_with_later_items_for_the_same_key() {
     let answers = vec![items(&[200, 429, 400, 200, 200]), (503, String::new()), items(&[200, 200])];
     let server = Mock::start(None, answers).await;
     let mut task = task(Vendor::Confluent, &server.address, &[("write.method", "upsert")]);
@@ -189,7 +189,7 @@ async fn requests_keep_their_bounds_and_are_halved_when_they_are_too_large() {
 }
 
 #[tokio::test]
-async fn conflicts_are_success_after_a_start_and_reported_when_offsets_begin_anew() {
+async fn conflicts_are_ignored_after_a_restart_but_reported_when_offsets_reset() {
     let server = Mock::start(None, vec![items(&[409, 200]), items(&[409, 409])]).await;
     let mut task =
         task(Vendor::Aiven, &server.address, &[("behavior.on.version.conflict", "report")]);
@@ -200,7 +200,7 @@ async fn conflicts_are_success_after_a_start_and_reported_when_offsets_begin_ane
 }
 
 #[tokio::test]
-async fn next_server_is_asked_with_tls_and_login_when_the_first_is_away() {
+async fn fails_over_to_the_next_server_with_tls_and_credentials() {
     let value_of = |key: &str| match key {
         "ssl.keystore.location" => Some(format!("{FIXTURES}/keystore.p12")),
         "ssl.keystore.type" => Some("PKCS12".to_owned()),

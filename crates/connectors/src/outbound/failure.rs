@@ -12,7 +12,7 @@ use ottla_tls::TlsFailure;
 const SHOWN_CHARACTERS_MAX: usize = 500;
 
 /// The failure of one attempt. Create it from a [`ConnectError`] or an [`HttpError`], or with
-/// [`of_answer`](Self::of_answer).
+/// [`from_response`](Self::of_answer).
 #[derive(Clone, Debug)]
 pub struct Failure {
     /// Retriable if the failure is transient.
@@ -29,7 +29,7 @@ pub fn passes(status: StatusCode) -> bool {
 impl Failure {
     /// Converts an unsuccessful response from `server`. The message includes the status and the
     /// start of the body.
-    pub fn of_answer(server: &str, answer: &Response<Bytes>) -> Failure {
+    pub fn from_response(server: &str, answer: &Response<Bytes>) -> Failure {
         // A 401 response may echo the credentials.
         let is_shown = answer.status() != StatusCode::UNAUTHORIZED;
         let body: &[u8] = if is_shown { answer.body() } else { &[] };
@@ -76,10 +76,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_say_whether_and_when_to_ask_again() {
+    fn responses_determine_whether_and_when_to_retry() {
         for (status, is_passing) in [(400, false), (408, true), (429, true), (503, true)] {
             let answer = Response::builder().status(status).body(Bytes::from("a\nb"));
-            let error = Failure::of_answer("h:1", &answer.expect("valid")).error;
+            let error = Failure::from_response("h:1", &answer.expect("valid")).error;
             assert_eq!(error.is_retriable(), is_passing, "{status}");
             assert!(error.message.ends_with(": a b"), "{error}");
         }

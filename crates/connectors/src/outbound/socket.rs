@@ -25,13 +25,13 @@ pub struct Address {
 
 impl Address {
     /// Reads `HOST`, `HOST:PORT` or `[IPV6]:PORT`.
-    pub fn parse(text: &str, usual_port: u16) -> Option<Address> {
+    pub fn parse(text: &str, default_port: u16) -> Option<Address> {
         let (host, port) = match text.strip_prefix('[') {
             Some(bracketed) => bracketed.split_once(']')?,
             None => text.split_at(text.find(':').unwrap_or(text.len())),
         };
         let port =
-            if port.is_empty() { usual_port } else { port.strip_prefix(':')?.parse().ok()? };
+            if port.is_empty() { default_port } else { port.strip_prefix(':')?.parse().ok()? };
         let is_of_host = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:%".contains(&byte);
         let is_valid = !host.is_empty() && host.bytes().all(is_of_host) && port != 0;
         is_valid.then(|| Address { host: host.to_owned(), port })
@@ -91,16 +91,16 @@ pub fn connection_failure(server: &str, error: &io::Error) -> ConnectError {
     }
 }
 
-/// Runs an I/O operation on a connection to `server`, with the timeout `patience`.
+/// Runs an I/O operation on a connection to `server`, with the timeout `io_timeout`.
 ///
 /// # Errors
 /// I/O errors and timeouts are converted with [`connection_failure`].
 pub async fn within<T>(
     server: &str,
-    patience: Duration,
+    io_timeout: Duration,
     step: impl Future<Output = io::Result<T>>,
 ) -> Result<T, ConnectError> {
     let outcome =
-        timeout(patience, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+        timeout(io_timeout, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
     outcome.map_err(|error| connection_failure(server, &error))
 }

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stores_behind_a_prefix_are_read_and_their_passwords_hidden() {
+    fn prefixed_stores_are_loaded_and_their_passwords_hidden() {
         let keys = TlsKeys("https.ssl.");
         let store = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixtures/keystore.p12");
         let load = |password: &str| {

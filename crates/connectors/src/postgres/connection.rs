@@ -97,8 +97,8 @@ impl Connection {
             let is_final = !error.is_about_encryption();
             // An error from the server is more informative than a report that it does not support
             // TLS.
-            let is_said = |error: &PgError| matches!(error, PgError::Server { .. });
-            if !is_said(&refusal) || is_said(&error) {
+            let is_server_error = |error: &PgError| matches!(error, PgError::Server { .. });
+            if !is_server_error(&refusal) || is_server_error(&error) {
                 refusal = error;
             }
             if is_final {

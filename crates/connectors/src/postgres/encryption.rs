@@ -10,7 +10,7 @@ use ottla_connect_api::config::Secret;
 use ottla_tls::ClientTls;
 
 /// Default CA certificate file, relative to the home directory.
-const USUAL_ROOTS: &str = ".postgresql/root.crt";
+const DEFAULT_ROOTS: &str = ".postgresql/root.crt";
 
 /// `sslmode`: whether connections are encrypted, and how much of the server's certificate is checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub struct Encryption {
     /// `ssl`
     is_wanted: bool,
     /// Whether `sslfactory` is `NonValidatingFactory`, which accepts any certificate.
-    takes_all: bool,
+    accepts_any_certificate: bool,
     /// `sslrootcert`: PEM file with the CA certificates.
     roots: Option<String>,
     /// `sslcert` and `sslkey`: files with the client's certificate and its key, the latter in PEM, DER or PKCS 12.
@@ -93,7 +93,7 @@ impl SslMode {
 impl Encryption {
     /// Returns the effective mode.
     pub fn mode(&self) -> SslMode {
-        self.mode.unwrap_or(match (self.is_wanted, self.takes_all) {
+        self.mode.unwrap_or(match (self.is_wanted, self.accepts_any_certificate) {
             (true, true) => SslMode::Require,
             (true, false) => SslMode::VerifyFull,
             (false, _) => SslMode::Prefer,
@@ -114,7 +114,9 @@ impl Encryption {
             "sslkey" => self.key = text,
             "sslpassword" => self.password = text.map(Secret::new),
             "sslfactory" if value.is_empty() || value.ends_with(".LibPQFactory") => {}
-            "sslfactory" if value.ends_with(".NonValidatingFactory") => self.takes_all = true,
+            "sslfactory" if value.ends_with(".NonValidatingFactory") => {
+                self.accepts_any_certificate = true
+            }
             "sslfactory" => {
                 return Err(ConnectError::config(format!(
                     "sslfactory={value} is not supported because there is no JVM"
@@ -134,7 +136,7 @@ impl Encryption {
         let mut settings = self.identity()?;
         if verifies {
             let usual = || {
-                let path = Path::new(&std::env::var_os("HOME")?).join(USUAL_ROOTS);
+                let path = Path::new(&std::env::var_os("HOME")?).join(DEFAULT_ROOTS);
                 path.exists().then(|| path.display().to_string())
             };
             if let Some(roots) = self.roots.clone().or_else(usual) {

@@ -40,14 +40,14 @@ impl PgError {
     /// Sets a field of a server error, identified by its protocol type byte.
     pub fn set(&mut self, field: u8, value: &str) {
         let PgError::Server { code, message, detail, hint } = self else { return };
-        let place = match field {
+        let target = match field {
             b'C' => code,
             b'M' => message,
             b'D' => detail,
             b'H' => hint,
             _ => return,
         };
-        value.clone_into(place);
+        value.clone_into(target);
     }
 
     /// Returns the SQLSTATE of a server error, or an empty string for other errors.

@@ -39,10 +39,10 @@ pub fn is_driver_key(key: &str) -> bool {
 
 /// Returns true for a PostgreSQL URL.
 pub fn is_url(url: &str) -> bool {
-    behind_scheme(url).is_some()
+    strip_scheme(url).is_some()
 }
 
-fn behind_scheme(url: &str) -> Option<&str> {
+fn strip_scheme(url: &str) -> Option<&str> {
     let rest = url.trim().strip_prefix("jdbc:").unwrap_or(url.trim());
     rest.strip_prefix("postgresql:").or_else(|| rest.strip_prefix("postgres:"))
 }
@@ -93,12 +93,12 @@ impl Server {
                 "Invalid value for configuration connection.url: {reason}"
             ))
         };
-        let rest = behind_scheme(url)
+        let rest = strip_scheme(url)
             .ok_or_else(|| refused("expected jdbc:postgresql://HOST:PORT/DATABASE"))?;
-        let (place, options) = rest.split_once('?').unwrap_or((rest, ""));
-        let (address, database) = match place.strip_prefix("//") {
-            Some(place) => place.split_once('/').unwrap_or((place, "")),
-            None => ("", place),
+        let (location, options) = rest.split_once('?').unwrap_or((rest, ""));
+        let (address, database) = match location.strip_prefix("//") {
+            Some(location) => location.split_once('/').unwrap_or((location, "")),
+            None => ("", location),
         };
         let (login, address) = address.rsplit_once('@').unwrap_or(("", address));
         let (login_user, login_password) = login.split_once(':').unwrap_or((login, ""));
@@ -151,18 +151,18 @@ impl Server {
 fn decoded(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
-    while let [first, behind @ ..] = rest {
+    while let [first, remainder @ ..] = rest {
         let digits = (*first == b'%')
-            .then(|| behind.get(..2).and_then(|digits| std::str::from_utf8(digits).ok()))
+            .then(|| remainder.get(..2).and_then(|digits| std::str::from_utf8(digits).ok()))
             .flatten();
         match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
             Some(byte) => {
                 bytes.push(byte);
-                rest = &behind[2..];
+                rest = &remainder[2..];
             }
             None => {
                 bytes.push(*first);
-                rest = behind;
+                rest = remainder;
             }
         }
     }

@@ -12,7 +12,7 @@ use crate::keys::mistake;
 use crate::outbound::{Address, client_tls};
 
 pub const URI: &str = "redis.uri";
-const USUAL_PORT: u16 = 6379;
+const DEFAULT_PORT: u16 = 6379;
 const SENTINEL_PORT: u16 = 26379;
 const FORMS: &str = "Expected redis://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE], \
     or redis-sentinel://[[USER:]PASSWORD@]HOST[:PORT][,HOST[:PORT]…][/DATABASE]#PRIMARY";
@@ -94,16 +94,16 @@ impl Server {
             return Err(malformed());
         }
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let (topology, usual_port) = if is_sentinel {
+        let (topology, default_port) = if is_sentinel {
             let sentinel = Sentinel {
                 primary_name: decoded(primary_name),
                 credentials: Credentials::default(),
             };
             (Topology::Sentinel(sentinel), SENTINEL_PORT)
         } else {
-            (Topology::Standalone, USUAL_PORT)
+            (Topology::Standalone, DEFAULT_PORT)
         };
-        let addresses = addresses.split(',').map(|address| Address::parse(address, usual_port));
+        let addresses = addresses.split(',').map(|address| Address::parse(address, default_port));
         Ok(Server {
             addresses: addresses.collect::<Option<_>>().ok_or_else(malformed)?,
             topology,
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn uris_give_address_login_and_database() {
+    fn parses_address_credentials_and_database() {
         for (uri, expected) in [
             ("redis://h", "h:6379 false   0"),
             ("rediss://ann:p%40s:s@h:1/2", "h:1 true ann p@s:s 2"),

@@ -24,7 +24,7 @@ const PARTITIONERS: [&str; 5] = [
     "io.confluent.connect.storage.partitioner.DailyPartitioner",
 ];
 /// The default credential provider classes of both AWS SDK versions.
-const USUAL_CREDENTIALS: [&str; 2] = [
+const DEFAULT_CREDENTIAL_PROVIDERS: [&str; 2] = [
     "software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider",
     "com.amazonaws.auth.DefaultAWSCredentialsProviderChain",
 ];
@@ -36,7 +36,7 @@ pub fn definition() -> ConfigDef {
         record_keys(),
         name_keys(),
         rotation_keys(),
-        unserved_keys(),
+        unsupported_keys(),
     ];
     ConfigDef::new(keys.into_iter().flatten())
 }
@@ -245,7 +245,7 @@ fn rotation_keys() -> Vec<ConfigKey> {
 
 /// Returns the unsupported settings that cannot safely be ignored, such as those for access
 /// control, proxies and credentials.
-fn unserved_keys() -> Vec<ConfigKey> {
+fn unsupported_keys() -> Vec<ConfigKey> {
     let keys = [
         text("s3.acl.canned", "Must be empty or private: no ACL is sent.").or("").check(
             |name, value| {
@@ -268,12 +268,12 @@ fn unserved_keys() -> Vec<ConfigKey> {
             "Must be the default AWS credentials provider chain: a connector cannot assume its \
              own role.",
         )
-        .or(USUAL_CREDENTIALS[0])
+        .or(DEFAULT_CREDENTIAL_PROVIDERS[0])
         .check(|name, value| {
             only(
                 name,
                 value,
-                &USUAL_CREDENTIALS,
+                &DEFAULT_CREDENTIAL_PROVIDERS,
                 "credentials come from aws.access.key.id and its secret, or from the worker's \
                  environment",
             )

@@ -57,7 +57,8 @@ impl PathFormat {
         let mut rest = pattern;
         let mut is_quoted = false;
         while let Some(letter) = rest.chars().next() {
-            let (run, behind) = rest.split_at(rest.len() - rest.trim_start_matches(letter).len());
+            let (run, remainder) =
+                rest.split_at(rest.len() - rest.trim_start_matches(letter).len());
             is_quoted ^= letter == '\'' && run.len() % 2 == 1;
             let piece = match (letter, run.len()) {
                 _ if is_quoted || !letter.is_ascii_alphabetic() => Piece::Simple(run.to_owned()),
@@ -93,7 +94,7 @@ impl PathFormat {
                 (Some(Piece::Simple(pattern)), Piece::Simple(more)) => pattern.push_str(&more),
                 (_, piece) => pieces.push(piece),
             }
-            rest = behind;
+            rest = remainder;
         }
         if is_quoted { Err(refused("a quote is not closed")) } else { Ok(Self(pieces)) }
     }
@@ -146,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_digits_or_iso_8601() {
+    fn timestamp_strings_are_digits_or_iso_8601() {
         let texts =
             ["86400000", "1970-01-02", "1970-01-02T00:00:00.000", "1970-01-02T01:00:00+01:00"];
         assert_eq!(texts.map(ms), [DAY_MS; 4]);

@@ -61,7 +61,7 @@ pub(super) struct Printing {
     /// The maximum time to wait for a record.
     pub(super) timeout: Option<Duration>,
     pub(super) skip_on_error: bool,
-    pub(super) tells_events: bool,
+    pub(super) prints_events: bool,
 }
 
 /// Replaces `--whitelist`, which was removed in Kafka 4, with `--include`.
@@ -257,7 +257,7 @@ impl Printing {
             messages_max: (messages_max != -1).then_some(u64::try_from(messages_max).unwrap_or(0)),
             timeout: u64::try_from(timeout).ok().map(Duration::from_millis),
             skip_on_error: options.has(on_error),
-            tells_events: options.has("enable-systest-events"),
+            prints_events: options.has("enable-systest-events"),
         })
     }
 }

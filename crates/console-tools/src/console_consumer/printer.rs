@@ -65,7 +65,7 @@ impl Printer {
 
     /// Returns the timeout for the next poll, given that the last record arrived at `heard_at`.
     /// Returns zero once `--timeout-ms` has elapsed.
-    pub(super) fn patience(&self, heard_at: Instant) -> Duration {
+    pub(super) fn remaining_wait(&self, heard_at: Instant) -> Duration {
         self.printing.timeout.map_or(POLL, |all| all.saturating_sub(heard_at.elapsed()))
     }
 
@@ -129,7 +129,7 @@ impl Printer {
         }
         let closed = closing.await;
         output::plain_error(format_args!("Processed a total of {} messages", self.count));
-        if self.printing.tells_events {
+        if self.printing.prints_events {
             output::line("shutdown_complete")?;
         }
         if let Some(Err(error)) = closed {

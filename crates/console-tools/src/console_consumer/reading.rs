@@ -22,7 +22,7 @@ pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> 
     begin(&mut consumer, &declared.source).await?;
     let mut printer = Printer::new(declared.printing, LOGGER, "skipping");
     let end = run(&mut printer, &mut consumer, &mut interrupt).await;
-    printer.finish(end, interrupt.or_at_once(consumer.close(CLOSE))).await
+    printer.finish(end, interrupt.unless_interrupted(consumer.close(CLOSE))).await
 }
 
 async fn begin(consumer: &mut Consumer, source: &Source) -> Result<(), Stop> {
@@ -50,9 +50,9 @@ async fn begin(consumer: &mut Consumer, source: &Source) -> Result<(), Stop> {
 async fn run(printer: &mut Printer, consumer: &mut Consumer, interrupt: &mut Interrupt) -> End {
     let mut heard_at = Instant::now();
     while !printer.is_enough() {
-        let patience = printer.patience(heard_at);
+        let timeout = printer.remaining_wait(heard_at);
         let records = tokio::select! {
-            records = poll(printer, consumer, patience) => records,
+            records = poll(printer, consumer, timeout) => records,
             code = interrupt.heard() => return End::Asked(code),
         };
         let records = match records {
@@ -60,7 +60,7 @@ async fn run(printer: &mut Printer, consumer: &mut Consumer, interrupt: &mut Int
             Err(end) => return end,
         };
         if records.is_empty() {
-            if printer.patience(heard_at).is_zero() {
+            if printer.remaining_wait(heard_at).is_zero() {
                 return End::TimedOut;
             }
             continue;
@@ -68,11 +68,11 @@ async fn run(printer: &mut Printer, consumer: &mut Consumer, interrupt: &mut Int
         let mut records = records.iter();
         while let Some(record) = records.next() {
             if let Err(end) = printer.print(record, None).await {
-                give_back(consumer, records.as_slice());
+                rewind_unprinted(consumer, records.as_slice());
                 return end;
             }
             if printer.is_enough() {
-                give_back(consumer, records.as_slice());
+                rewind_unprinted(consumer, records.as_slice());
                 break;
             }
         }
@@ -86,19 +86,19 @@ async fn run(printer: &mut Printer, consumer: &mut Consumer, interrupt: &mut Int
 async fn poll(
     printer: &mut Printer,
     consumer: &mut Consumer,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Vec<ConsumerRecord>, End> {
     let records = consumer.poll(Duration::ZERO).await.map_err(End::Failed)?;
     if !records.is_empty() {
         return Ok(records);
     }
     printer.flush().await?;
-    consumer.poll(patience).await.map_err(End::Failed)
+    consumer.poll(timeout).await.map_err(End::Failed)
 }
 
 /// Seeks back to the first of these records in each partition, so that unprinted records are not
 /// committed.
-fn give_back(consumer: &mut Consumer, records: &[ConsumerRecord]) {
+fn rewind_unprinted(consumer: &mut Consumer, records: &[ConsumerRecord]) {
     let mut seen = HashSet::new();
     for record in records {
         let key = TopicPartition::new(record.topic.clone(), record.partition);

@@ -46,7 +46,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
         let mut printer = Printer::new(printing, LOGGER, "rejecting");
         let read = read_records(&mut consumer, &mut printer, kind, &mut interrupt).await;
         let end = read.err().unwrap_or(End::Enough);
-        printer.finish(end, interrupt.or_at_once(consumer.close(CLOSE))).await
+        printer.finish(end, interrupt.unless_interrupted(consumer.close(CLOSE))).await
     })?)
 }
 
@@ -111,13 +111,13 @@ async fn read_records(
     let mut heard_at = Instant::now();
     while !printer.is_enough() {
         let records = tokio::select! {
-            records = consumer.poll(printer.patience(heard_at)) => records.map_err(End::Failed)?,
+            records = consumer.poll(printer.remaining_wait(heard_at)) => records.map_err(End::Failed)?,
             code = interrupt.heard() => return Err(End::Asked(code)),
         };
         if !records.is_empty() {
             print(consumer, printer, &records, kind).await?;
             heard_at = Instant::now();
-        } else if printer.patience(heard_at).is_zero() {
+        } else if printer.remaining_wait(heard_at).is_zero() {
             return Err(End::TimedOut);
         }
     }

@@ -49,7 +49,7 @@ pub(super) fn parser() -> Parser {
         )
         .described_as("compression-codec");
     batching(&mut parser);
-    patience(&mut parser);
+    declare_timeouts(&mut parser);
     reading(&mut parser);
     configuring(&mut parser);
     parser
@@ -108,7 +108,7 @@ fn batching(parser: &mut Parser) {
         .defaults_to(100 * 1024);
 }
 
-fn patience(parser: &mut Parser) {
+fn declare_timeouts(parser: &mut Parser) {
     parser
         .value(
             "message-send-max-retries",

@@ -201,7 +201,7 @@ mod tests {
     use super::not_json;
 
     #[test]
-    fn lines_that_are_no_json_are_named_with_advice() {
+    fn invalid_json_lines_are_reported_with_a_hint() {
         let told = |text: &str| not_json(text).unwrap_or_default();
         assert_eq!(told("red"), "not JSON: red; a text needs quotes");
         assert!(told("{\"a\": ").starts_with("not JSON: {\"a\": ; EOF while parsing"));

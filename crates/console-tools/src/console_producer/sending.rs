@@ -57,8 +57,8 @@ pub(super) async fn send_lines(
         None => None,
     };
     let mut interrupt = Interrupt::new()?;
-    let (sent, fates) = mpsc::channel(DELIVERIES_MAX);
-    let watcher = tokio::spawn(tell_failures(fates));
+    let (sent, pending_sends) = mpsc::channel(DELIVERIES_MAX);
+    let watcher = tokio::spawn(report_failures(pending_sends));
     let mut input = Input::open();
     let mut is_first_line = true;
     let code = loop {
@@ -117,15 +117,15 @@ pub(super) async fn send_lines(
         watcher.await.unwrap_or(false)
     };
     // The Apache tool exits with status 0 even if records failed.
-    let are_written = interrupt.or_at_once(farewell).await;
+    let are_written = interrupt.unless_interrupted(farewell).await;
     let is_failure = are_written.is_none_or(|all| !all && Mode::current() != Mode::Apache);
     Ok(if is_failure { code.max(1) } else { code })
 }
 
 /// Logs each failed record as the Apache tool does. Returns true if all records were written.
-async fn tell_failures(mut fates: mpsc::Receiver<Sent>) -> bool {
+async fn report_failures(mut pending_sends: mpsc::Receiver<Sent>) -> bool {
     let mut are_written = true;
-    while let Some(sent) = fates.recv().await {
+    while let Some(sent) = pending_sends.recv().await {
         let outcome = match sent.delivery {
             Ok(delivery) => delivery.await,
             Err(error) => Err(error),

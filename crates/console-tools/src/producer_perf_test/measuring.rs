@@ -15,7 +15,7 @@ use super::declared::Declared;
 use super::payloads::{KeySource, Payloads};
 use super::statistics::Statistics;
 use super::transactions::{Transactions, uncaught};
-use crate::under_way::UnderWay;
+use crate::under_way::InFlight;
 
 /// Like Java's `close()`, wait indefinitely.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
@@ -64,7 +64,7 @@ pub(super) async fn measure(
     let whole = Statistics::new(declared.record_count, declared.reporting_interval, false);
     let results = Arc::new(Results { whole: Mutex::new(whole), steady: OnceLock::new() });
     let reported = Arc::clone(&results);
-    let mut under_way = UnderWay::new(move |sent, outcome| reported.add(&sent, outcome));
+    let mut under_way = InFlight::new(move |sent, outcome| reported.add(&sent, outcome));
     let mut keys = KeySource::new(&declared);
     let mut is_steady = false;
     for number in 0..declared.record_count {

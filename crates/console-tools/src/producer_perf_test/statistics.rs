@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_is_told_when_it_is_due() {
+    fn progress_is_reported_when_it_is_due() {
         let mut statistics = Statistics::new(10, Duration::ZERO, false);
         let line = statistics.record(Duration::from_millis(3), 100).expect("due at once");
         assert!(line.starts_with("1 records sent, "), "{line}");

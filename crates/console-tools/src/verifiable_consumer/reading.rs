@@ -18,9 +18,9 @@ use crate::verifiable_events::{event, fields, partitions, text};
 /// The poll timeout. The tool simply polls again when it expires.
 const POLL: Duration = Duration::from_secs(60);
 
-struct Teller;
+struct RebalanceReporter;
 
-impl RebalanceListener for Teller {
+impl RebalanceListener for RebalanceReporter {
     fn assigned(&mut self, keys: &[TopicPartition]) -> Vec<(TopicPartition, i64)> {
         // If the output is closed, nobody is reading the events.
         let _ = event("partitions_assigned", &format!(",\"partitions\":{}", partitions(keys)));
@@ -40,7 +40,7 @@ pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> 
     let mut consumer = Consumer::new(config).map_err(told)?;
     event("startup_complete", "")?;
     consumer.subscribe([&*declared.topic]).await.map_err(told)?;
-    consumer.listen(Teller).map_err(told)?;
+    consumer.listen(RebalanceReporter).map_err(told)?;
     let mut count = 0u64;
     let mut code = 0;
     while declared.message_count.is_none_or(|most| count < most) {
@@ -70,7 +70,7 @@ pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> 
             take(&mut consumer, &records, &declared).await?;
         }
     }
-    shut_down(code, interrupt.or_at_once(consumer.close(declared.close_timeout))).await
+    shut_down(code, interrupt.unless_interrupted(consumer.close(declared.close_timeout))).await
 }
 
 /// Closes a consumer and reports the shutdown as the Apache tools do. `code` is 0 unless a signal
@@ -93,7 +93,7 @@ pub(super) async fn shut_down(
 }
 
 /// Reports one record.
-pub(super) fn tell_record(record: &ConsumerRecord) -> Result<(), Stop> {
+pub(super) fn report_record(record: &ConsumerRecord) -> Result<(), Stop> {
     let key = text(record.key.as_deref());
     let value = text(record.value.as_deref());
     let partition = fields(&record.topic_partition());
@@ -120,7 +120,7 @@ async fn take(
     for record in records {
         let key = TopicPartition::new(record.topic.clone(), record.partition);
         if declared.is_verbose {
-            tell_record(record)?;
+            report_record(record)?;
         }
         let nothing = Taken { count: 0, first: record.offset, last: record.offset };
         let taken = by_partition.entry(key).or_insert(nothing);

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::declared::Declared;
 use crate::interrupt::Interrupt;
-use crate::under_way::UnderWay;
+use crate::under_way::InFlight;
 use crate::verifiable_events::{event, text};
 
 /// Like Java's `close()`, wait indefinitely.
@@ -37,9 +37,9 @@ pub(super) async fn send_numbers(config: ProducerConfig, declared: Declared) -> 
             written.fetch_add(1, Ordering::Relaxed);
         }
         // A reader that closed the output needs no events.
-        let _ = tell(&topic, key.as_ref(), &value, outcome);
+        let _ = report_send(&topic, key.as_ref(), &value, outcome);
     };
-    let mut under_way = UnderWay::new(report);
+    let mut under_way = InFlight::new(report);
     let mut sent = 0u64;
     let mut code = 0;
     while code == 0 && declared.message_count.is_none_or(|count| sent < count) {
@@ -67,7 +67,7 @@ pub(super) async fn send_numbers(config: ProducerConfig, declared: Declared) -> 
         let _ = producer.close(FOREVER).await;
         under_way.finish().await;
     };
-    interrupt.or_at_once(farewell).await;
+    interrupt.unless_interrupted(farewell).await;
     event("shutdown_complete", "")?;
     let acknowledged = acknowledged.load(Ordering::Relaxed);
     let average = acknowledged as f64 / started.elapsed().as_secs_f64();
@@ -82,7 +82,7 @@ pub(super) async fn send_numbers(config: ProducerConfig, declared: Declared) -> 
     Ok(code)
 }
 
-fn tell(
+fn report_send(
     topic: &str,
     key: Option<&Bytes>,
     value: &Bytes,

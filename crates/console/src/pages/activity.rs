@@ -9,7 +9,7 @@ use ottla_cluster_view::activity::{
 };
 use ottla_cluster_view::figures::count;
 use ottla_cluster_view::text::visible;
-use ottla_cluster_view::traffic::Untold;
+use ottla_cluster_view::traffic::ReportError;
 
 use crate::parts::layout::{later, tabs};
 use crate::parts::table::{LIST, table};
@@ -30,19 +30,19 @@ pub(super) async fn show(visit: &Visit) -> Answer {
     let (current, _, kind) = asked.unwrap_or(KINDS[0]);
     let links =
         KINDS.map(|(name, value, _)| (name, visit.here().without("page").with("kind", value)));
-    let told = visit.in_time(activity(visit.admin(), &image)).await;
+    let reported = visit.in_time(activity(visit.admin(), &image)).await;
     visit.page(
         "Activity",
         html! {
             (tabs("Kinds of activity", &links, current))
             div.bar { (visit.filter_box("Filter activity", &["kind"])) }
-            (later(visit, LIST, "the brokers", told.map(|told| Ok(list(visit, &told, kind)))))
+            (later(visit, LIST, "the brokers", reported.map(|reported| Ok(list(visit, &reported, kind)))))
         },
     )
 }
 
-fn list(visit: &Visit, told: &Activity, kind: Option<EventKind>) -> Markup {
-    let Some(complete_since_ms) = told.complete_since_ms else { return untold(told) };
+fn list(visit: &Visit, reported: &Activity, kind: Option<EventKind>) -> Markup {
+    let Some(complete_since_ms) = reported.complete_since_ms else { return untold(reported) };
     let is_shown = |event: &Event| {
         let Event { principal, address, .. } = event;
         kind.is_none_or(|kind| kind == event.kind)
@@ -53,7 +53,7 @@ fn list(visit: &Visit, told: &Activity, kind: Option<EventKind>) -> Markup {
             ))
     };
     let events: Vec<&(i32, Event)> =
-        told.events.iter().filter(|(_, event)| is_shown(event)).collect();
+        reported.events.iter().filter(|(_, event)| is_shown(event)).collect();
     let (shown, pager) = visit.paged(&events);
     let head = html! {
         th { "Time" } th { "User" } th { "Event" } th.wide { "Address" } th.number.wide { "Broker" }
@@ -61,7 +61,7 @@ fn list(visit: &Visit, told: &Activity, kind: Option<EventKind>) -> Markup {
     let rows =
         html! { @for (broker, event) in shown.iter().copied() { (row(visit, *broker, event)) } };
     html! {
-        (untold(told))
+        (untold(reported))
         @if shown.is_empty() { p.empty { "No matching events." } }
         @else { (table("Activity", head, rows)) (pager) }
         p.soft {
@@ -73,14 +73,14 @@ fn list(visit: &Visit, told: &Activity, kind: Option<EventKind>) -> Markup {
 
 /// Renders a warning for each broker that returned no events, or a single message that covers all
 /// brokers.
-fn untold(told: &Activity) -> Markup {
-    let have = |wanted: &Untold| told.untold.iter().any(|(_, untold)| untold == wanted);
+fn untold(reported: &Activity) -> Markup {
+    let have = |wanted: &ReportError| reported.untold.iter().any(|(_, untold)| untold == wanted);
     html! {
-        @if have(&Untold::Forbidden) { p.empty { "Viewing activity requires Describe on the cluster." } }
-        @else if told.complete_since_ms.is_none() && have(&Untold::Unable) {
+        @if have(&ReportError::Forbidden) { p.empty { "Viewing activity requires Describe on the cluster." } }
+        @else if reported.complete_since_ms.is_none() && have(&ReportError::NotSupported) {
             p.empty { "Not available: only Ottla brokers record activity." }
         } @else {
-            @for (broker, untold) in &told.untold {
+            @for (broker, untold) in &reported.untold {
                 p.warn { "The events of broker " (broker) " are missing: " (visible(&untold.to_string())) "." }
             }
         }

@@ -113,10 +113,10 @@ fn lag(group: &Group) -> Markup {
 fn trend(trend: Option<Trend>) -> Markup {
     html! {
         @match trend {
-            Some(Trend::FallsBack(growth)) => { span.warn { "falling behind by " (rate(growth)) "/s" } }
-            Some(Trend::CatchesUp(gain)) => { "catching up by " (rate(gain)) "/s" }
-            Some(Trend::KeepsUp) => { "keeping up" }
-            Some(Trend::Stands) => { "stalled" }
+            Some(Trend::FallingBehind(growth)) => { span.warn { "falling behind by " (rate(growth)) "/s" } }
+            Some(Trend::CatchingUp(gain)) => { "catching up by " (rate(gain)) "/s" }
+            Some(Trend::KeepingUp) => { "keeping up" }
+            Some(Trend::Stalled) => { "stalled" }
             None => { (or_dash(None)) }
         }
     }

@@ -5,8 +5,8 @@ mod traffic;
 
 use maud::{Markup, html};
 use ottla_cluster_view::health::{Gap, Health, Sources};
-use ottla_cluster_view::patience::PATIENCE;
 use ottla_cluster_view::services::{Service, ServiceKind};
+use ottla_cluster_view::timeouts::WAIT_TIMEOUT;
 use tokio::time::timeout;
 
 use crate::parts::layout::later;
@@ -39,7 +39,7 @@ async fn look(visit: &Visit) -> Result<Health, Refusal> {
     let known = |kind| visit.config().services.get(kind).map(Service::urls);
     let is_usual = known(ServiceKind::Connect).is_some_and(|urls| urls == USUAL_WORKER);
     let optional = if is_usual { vec![ServiceKind::Connect] } else { Vec::new() };
-    let services = timeout(PATIENCE, visit.services()).await.unwrap_or_default();
+    let services = timeout(WAIT_TIMEOUT, visit.services()).await.unwrap_or_default();
     let sources = Sources {
         client: visit.client(),
         services: &services,

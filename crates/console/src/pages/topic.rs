@@ -37,7 +37,7 @@ const TABS: [(&str, &str); 7] = [
 ];
 
 /// Maximum time that a page waits for the record count.
-const COUNT_PATIENCE: Duration = Duration::from_millis(150);
+const COUNT_TIMEOUT: Duration = Duration::from_millis(150);
 
 /// A topic that exists, and that the user may describe.
 pub(super) struct Topic {
@@ -94,7 +94,7 @@ impl Topic {
             .await?;
         let metadata = image.topic(name).ok_or_else(unknown)?.clone();
         let partitions: Vec<_> = led_partitions(&metadata).collect();
-        let ranges = timeout(COUNT_PATIENCE, offsets(visit.admin(), &partitions))
+        let ranges = timeout(COUNT_TIMEOUT, offsets(visit.admin(), &partitions))
             .await
             .ok()
             .and_then(Result::ok);

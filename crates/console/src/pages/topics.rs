@@ -12,7 +12,7 @@ use ottla_client::admin::{
 use ottla_client::cluster::{MetadataImage, TopicMetadata, Topics};
 use ottla_client::{Admin, Error, TopicPartition};
 use ottla_cluster_view::figures::{bytes, count, counted, duration, rate};
-use ottla_cluster_view::patience::within;
+use ottla_cluster_view::timeouts::within;
 use ottla_cluster_view::topics::{self, by_topic, is_internal, led_partitions};
 use ottla_cluster_view::traffic::{self, Rates};
 

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_id_stays_a_parameter_behind_the_prefix() {
+    fn ids_stay_query_parameters_under_a_path_prefix() {
         let to = Addresses::new("/kafka".to_owned());
         assert_eq!(to.page(&[]).to_string(), "/kafka/");
         let group = to.group("../<a>&b").with("page", 1).with("page", 2);

@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_break_at_gaps_and_at_values_that_are_no_numbers() {
+    fn lines_break_at_gaps_and_non_finite_values() {
         let values = [Some(0.0), Some(2.0), None, Some(f64::NAN), Some(1.0)];
         assert_eq!(line(&values, highest(&values)), "M0.0,60.0h0L120.0,0.0M480.0,30.0h0");
         assert_eq!(line(&[Some(0.0)], 0.0), "M0.0,60.0h0");

@@ -97,7 +97,7 @@ pub(crate) fn plain(to: &Addresses, status: StatusCode, title: &str, content: Ma
 
 /// Renders a page that only redirects. A browser withholds its cookie on a cross-site navigation,
 /// but sends it with this follow-up request.
-pub(crate) fn leading_on(to: &Addresses, title: &str, next: &Address) -> Response {
+pub(crate) fn redirect_page(to: &Addresses, title: &str, next: &Address) -> Response {
     let page = plain(to, StatusCode::OK, title, html! { p { a href=(next) { "Continue" } } });
     ([(REFRESH, format!("0; url={next}"))], page).into_response()
 }

@@ -61,7 +61,7 @@ pub(crate) async fn save(visit: &Visit, resource: ConfigResource) -> Answer {
     }
     let entry = |key: &str| before.iter().find(|entry| entry.name == key);
     let is_secret = |key: &str| entry(key).is_some_and(|entry| entry.is_sensitive);
-    let mut told = Vec::new();
+    let mut summaries = Vec::new();
     let mut added = Vec::new();
     let mut deleted = Vec::new();
     for (key, change) in &changes {
@@ -71,14 +71,14 @@ pub(crate) async fn save(visit: &Visit, resource: ConfigResource) -> Answer {
             .unwrap_or_default();
         if let AlterConfigOp::Set(value) = change {
             let value = if is_secret(key) { "…" } else { value };
-            told.push(format!("{key} is {value}{was}"));
+            summaries.push(format!("{key} is {value}{was}"));
             added.push(if value.contains(',') {
                 format!("{key}=[{value}]")
             } else {
                 format!("{key}={value}")
             });
         } else {
-            told.push(format!("{key} is reset to its default{was}"));
+            summaries.push(format!("{key} is reset to its default{was}"));
             deleted.push(key.clone());
         }
     }
@@ -94,7 +94,7 @@ pub(crate) async fn save(visit: &Visit, resource: ConfigResource) -> Answer {
     }
     settle(|| async { describe(visit, &resource).await.is_ok_and(|now| now != before) }).await;
     let command = visit.command("configs", &arguments);
-    visit.done(&visit.here(), format!("Saved: {}.", told.join(", ")), Some(command))
+    visit.done(&visit.here(), format!("Saved: {}.", summaries.join(", ")), Some(command))
 }
 
 async fn describe(visit: &Visit, resource: &ConfigResource) -> Result<Vec<ConfigEntry>, Refusal> {

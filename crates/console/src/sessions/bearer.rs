@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ottla_client::Error;
-use ottla_cluster_view::logins::{bearer_settings, is_bearer_token, is_let_in};
+use ottla_cluster_view::logins::{bearer_settings, can_authenticate, is_bearer_token};
 use ottla_cluster_view::text::visible;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
@@ -44,7 +44,8 @@ pub(crate) async fn log_in(
     let by_claim = time_left(&claims, session.admin.cluster().now_ms());
     let left = by_claim.into_iter().chain(lifetime).min();
     session.ends_at = left.map(|left| Instant::now() + left.min(LIFETIME_MAX));
-    let is_valid = left != Some(Duration::ZERO) && is_let_in(session.admin.cluster()).await?;
+    let is_valid =
+        left != Some(Duration::ZERO) && can_authenticate(session.admin.cluster()).await?;
     Ok(is_valid.then_some(session))
 }
 

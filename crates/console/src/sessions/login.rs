@@ -1,7 +1,7 @@
 //! Password logins, which are verified against the cluster.
 
 use ottla_client::Error;
-use ottla_cluster_view::logins::{Mechanism, is_let_in};
+use ottla_cluster_view::logins::{Mechanism, can_authenticate};
 
 use super::Session;
 use crate::server::Console;
@@ -33,7 +33,7 @@ pub(crate) async fn log_in(
         // Brokers do not reveal a delegation token's owner to the client that uses the token.
         let name = if is_token { format!("token {user}") } else { user.to_owned() };
         let session = Session::new(Some(name), settings)?;
-        if is_let_in(session.admin.cluster()).await? {
+        if can_authenticate(session.admin.cluster()).await? {
             *console.last_mechanism.lock() = Some(mechanism);
             return Ok(Some(session));
         }

@@ -15,7 +15,7 @@ const LOGINS_MAX: usize = 2000;
 const LOGINS_OF_ADDRESS_MAX: usize = 200;
 
 /// A login in progress.
-pub(crate) struct Begun<T> {
+pub(crate) struct StartedLogin<T> {
     pub(crate) state: String,
     pub(crate) browser_id: String,
     pub(crate) peer: IpAddr,
@@ -24,16 +24,16 @@ pub(crate) struct Begun<T> {
 }
 
 /// Logins in progress, oldest first.
-pub(crate) struct Pending<T>(VecDeque<Begun<T>>);
+pub(crate) struct Pending<T>(VecDeque<StartedLogin<T>>);
 
 impl<T> Pending<T> {
     pub(crate) fn new() -> Self {
         Self(VecDeque::new())
     }
 
-    pub(crate) fn add(&mut self, begun: Begun<T>) {
+    pub(crate) fn add(&mut self, begun: StartedLogin<T>) {
         self.0.retain(|other| begun.at < other.at + AGE_MAX);
-        let is_of_address = |other: &Begun<T>| other.peer == begun.peer;
+        let is_of_address = |other: &StartedLogin<T>| other.peer == begun.peer;
         if self.0.iter().filter(|other| is_of_address(other)).count() >= LOGINS_OF_ADDRESS_MAX {
             self.0.iter().position(is_of_address).and_then(|oldest| self.0.remove(oldest));
         } else if self.0.len() >= LOGINS_MAX {
@@ -56,9 +56,15 @@ impl<T> Pending<T> {
 mod tests {
     use super::*;
 
-    fn begun(number: usize, address: usize, at: Instant) -> Begun<usize> {
+    fn begun(number: usize, address: usize, at: Instant) -> StartedLogin<usize> {
         let peer = [10, 0, 0, u8::try_from(address).expect("small")].into();
-        Begun { state: number.to_string(), browser_id: "own".to_owned(), peer, at, details: number }
+        StartedLogin {
+            state: number.to_string(),
+            browser_id: "own".to_owned(),
+            peer,
+            at,
+            details: number,
+        }
     }
 
     #[test]

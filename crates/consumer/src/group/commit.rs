@@ -41,7 +41,8 @@ pub(crate) async fn commit(
     loop {
         // With the consumer protocol the member epoch may have changed since the last attempt.
         let metadata = membership.committer().ok_or(Error::CommitFailed)?;
-        let newest = if give_ids(&mut topics, &cluster.metadata()) { BY_ID } else { BY_ID - 1 };
+        let newest =
+            if fill_topic_ids(&mut topics, &cluster.metadata()) { BY_ID } else { BY_ID - 1 };
         let build = |version| OffsetCommitRequest {
             group_id: metadata.group_id.clone(),
             generation_id_or_member_epoch: metadata.generation,
@@ -80,7 +81,7 @@ pub(crate) async fn commit(
                         return Err(error);
                     }
                     Some(ErrorCode::UnknownTopicOrPartition) => {}
-                    Some(ErrorCode::UnknownTopicId) => learn_ids(cluster, &topics).await,
+                    Some(ErrorCode::UnknownTopicId) => refresh_topic_ids(cluster, &topics).await,
                     _ => cluster.suspect(&target, &error),
                 }
                 retry.again(error).await?;
@@ -96,7 +97,7 @@ fn check(response: &OffsetCommitResponse) -> Result<(), Error> {
 }
 
 /// Fills in topic IDs from the metadata and returns whether all of them are known.
-fn give_ids(topics: &mut [OffsetCommitRequestTopic], image: &MetadataImage) -> bool {
+fn fill_topic_ids(topics: &mut [OffsetCommitRequestTopic], image: &MetadataImage) -> bool {
     for topic in &mut *topics {
         topic.topic_id = image.topic(&topic.name).map_or(Uuid::ZERO, |known| known.topic_id);
     }
@@ -104,7 +105,7 @@ fn give_ids(topics: &mut [OffsetCommitRequestTopic], image: &MetadataImage) -> b
 }
 
 /// Requests metadata for unknown topic ids. If that fails, so does the next commit attempt.
-async fn learn_ids(cluster: &Cluster, topics: &[OffsetCommitRequestTopic]) {
+async fn refresh_topic_ids(cluster: &Cluster, topics: &[OffsetCommitRequestTopic]) {
     let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
     if let Err(error) = cluster.refresh_once(Topics::Named { names: &names, create: false }).await {
         tracing::debug!(%error, "metadata request for topic ids failed");

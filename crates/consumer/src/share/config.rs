@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_the_words_of_kafka() {
+    fn invalid_config_returns_kafkas_error_messages() {
         let cases: [(&[(&str, &str)], &str); 4] = [
             (
                 &[("isolation.level", "read_committed"), ("auto.offset.reset", "latest")],

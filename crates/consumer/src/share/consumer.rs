@@ -20,7 +20,7 @@ use crate::client::{AbortOnDrop, misuse};
 use crate::fetched::PollBudget;
 
 /// Maximum time between checks for work that nothing signals, such as refreshing stale metadata.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The counter used in each share consumer's default `client.id`.
 static CONSUMERS: AtomicU32 = AtomicU32::new(1);
@@ -318,7 +318,7 @@ impl ShareConsumer {
         let resumes_at = self.shared.sessions.lock().resumes_at(now);
         let backoffs = resumes_at.into_iter().chain(self.leaders.resumes_at());
         // Wake up often enough that a waiting poll does not exceed `max.poll.interval.ms`.
-        let longest = LOOK_AGAIN.min(self.shared.config.poll_interval_max / 2);
+        let longest = RECHECK_INTERVAL.min(self.shared.config.poll_interval_max / 2);
         backoffs.map(|at| at.saturating_duration_since(now)).fold(longest, Duration::min)
     }
 

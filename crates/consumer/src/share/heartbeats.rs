@@ -84,9 +84,10 @@ impl Heartbeats {
         let mut due = Instant::now();
         loop {
             let polled_at = self.membership.state.lock().polled_at;
-            let patience = self.shared.config.poll_interval_max.saturating_sub(polled_at.elapsed());
+            let poll_time_left =
+                self.shared.config.poll_interval_max.saturating_sub(polled_at.elapsed());
             let pause = due.saturating_duration_since(Instant::now());
-            if patience.is_zero() {
+            if poll_time_left.is_zero() {
                 self.leave_until_polled(polled_at).await;
                 due = Instant::now();
             } else if pause.is_zero() {
@@ -94,7 +95,7 @@ impl Heartbeats {
                 due = Instant::now() + pause;
             } else {
                 let changed = self.membership.changed.notified();
-                if tokio::time::timeout(pause.min(patience), changed).await.is_ok() {
+                if tokio::time::timeout(pause.min(poll_time_left), changed).await.is_ok() {
                     due = Instant::now();
                 }
             }

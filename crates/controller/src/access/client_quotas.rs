@@ -22,12 +22,12 @@ impl Controller {
     pub(crate) fn alter_client_quotas(&self, request: AlterClientQuotasRequest) -> Outcome {
         // Each entity gets one result. Its first entry takes effect even if a duplicate is
         // rejected.
-        let mut places: BTreeMap<Entity, usize> = BTreeMap::new();
+        let mut result_indexes: BTreeMap<Entity, usize> = BTreeMap::new();
         let mut records = Vec::new();
         let mut results = Vec::new();
         for entry in &request.entries {
             let entity = parts_by_type(entry);
-            if let Some(place) = places.get(&entity) {
+            if let Some(place) = result_indexes.get(&entity) {
                 results[*place] = answer(&entity, Err(twice(&entity)));
                 continue;
             }
@@ -35,11 +35,11 @@ impl Controller {
                 check_entity(&entity).and_then(|()| self.alter_entity(&entity, &entry.ops));
             let outcome = decision.map(|decided| records.extend(decided));
             results.push(answer(&entity, outcome));
-            places.insert(entity, results.len() - 1);
+            result_indexes.insert(entity, results.len() - 1);
         }
         if records.len() > RECORDS_PER_REQUEST_MAX {
             let refused = |entity| answer(entity, Err(Refusal::too_many_records()));
-            results = places.keys().map(refused).collect();
+            results = result_indexes.keys().map(refused).collect();
             records.clear();
         }
         if request.validate_only {

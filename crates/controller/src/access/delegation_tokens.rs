@@ -43,8 +43,9 @@ impl Controller {
         };
         let created = self.delegation_tokens().and_then(|tokens| {
             let lifetime_max_ms = request.max_lifetime_ms;
-            let wish = NewToken { owner: &owner, requester, renewers: &renewers, lifetime_max_ms };
-            let token = tokens.create(wish, draw.id().to_string(), self.wall_time(now))?;
+            let new_token =
+                NewToken { owner: &owner, requester, renewers: &renewers, lifetime_max_ms };
+            let token = tokens.create(new_token, draw.id().to_string(), self.wall_time(now))?;
             Ok((tokens.hmac(&token.token_id), token))
         });
         match created {

@@ -15,7 +15,7 @@ use ottla_wire::messages::{
     RenewDelegationTokenRequest, RequestBody, ResponseBody,
 };
 
-use crate::fixture::Lab;
+use crate::fixture::TestController;
 use crate::request::Request;
 
 fn creation(name: &str) -> AclCreation {
@@ -32,7 +32,10 @@ fn creation(name: &str) -> AclCreation {
 }
 
 /// Creates ACLs and returns the error codes and messages, along with the number of records.
-fn create(lab: &mut Lab, creations: &[AclCreation]) -> (Vec<(i16, Option<String>)>, usize) {
+fn create(
+    lab: &mut TestController,
+    creations: &[AclCreation],
+) -> (Vec<(i16, Option<String>)>, usize) {
     let request = CreateAclsRequest { creations: creations.to_vec(), ..Default::default() };
     let (records, response) = lab.call(request, 3);
     let ResponseBody::CreateAcls(response) = response else { panic!("{response:?}") };
@@ -42,7 +45,7 @@ fn create(lab: &mut Lab, creations: &[AclCreation]) -> (Vec<(i16, Option<String>
 
 #[test]
 fn entries_are_created_once() {
-    let mut lab = Lab::new();
+    let mut lab = TestController::new();
     let a = creation("a");
     let b = creation("b");
     let fine = || (0, Some(String::new()));
@@ -52,8 +55,8 @@ fn entries_are_created_once() {
 }
 
 #[test]
-fn bad_entries_are_refused_in_kafkas_words() {
-    let mut lab = Lab::new();
+fn invalid_acls_return_kafkas_error_messages() {
+    let mut lab = TestController::new();
     let of_cluster = AclCreation { resource_type: 4, ..creation("x") };
     let cases = [
         (of_cluster, "The only valid name for the CLUSTER resource is kafka-cluster"),
@@ -94,7 +97,7 @@ fn bad_entries_are_refused_in_kafkas_words() {
 
 #[test]
 fn filters_delete_what_they_match() {
-    let mut lab = Lab::new();
+    let mut lab = TestController::new();
     create(&mut lab, &[creation("a"), creation("b"), creation("*")]);
     let filter = |name: Option<&str>, pattern_type_filter| DeleteAclsFilter {
         resource_type_filter: 2,
@@ -140,7 +143,7 @@ fn deletion(name: &str, mechanism: i8) -> ScramCredentialDeletion {
 
 #[test]
 fn credentials_are_answered_by_user() {
-    let mut lab = Lab::new();
+    let mut lab = TestController::new();
     let mut alter = |deletions, upsertions| {
         let request =
             AlterUserScramCredentialsRequest { deletions, upsertions, ..Default::default() };
@@ -185,7 +188,7 @@ fn credentials_are_answered_by_user() {
 type Change<'a> = (&'a str, f64, bool);
 
 fn alter_quota(
-    lab: &mut Lab,
+    lab: &mut TestController,
     entity: &[(&str, Option<&str>)],
     changes: &[Change<'_>],
 ) -> (i16, Option<String>, usize) {
@@ -210,7 +213,7 @@ fn alter_quota(
 
 #[test]
 fn quotas_are_set_changed_and_removed() {
-    let mut lab = Lab::new();
+    let mut lab = TestController::new();
     let user = [("user", Some("u"))];
     let rate = "producer_byte_rate";
     assert_eq!(alter_quota(&mut lab, &user, &[(rate, 5.0, false)]), (0, None, 1));
@@ -221,8 +224,8 @@ fn quotas_are_set_changed_and_removed() {
 }
 
 #[test]
-fn bad_quotas_are_refused_in_kafkas_words() {
-    let mut lab = Lab::new();
+fn invalid_quotas_return_kafkas_error_messages() {
+    let mut lab = TestController::new();
     let user = [("user", None)];
     let ip = [("ip", Some("127.0.0.1"))];
     let rate = "consumer_byte_rate";
@@ -260,7 +263,7 @@ fn bad_quotas_are_refused_in_kafkas_words() {
 
 #[test]
 fn entities_that_come_twice_are_set_once_and_answered_once() {
-    let mut lab = Lab::new();
+    let mut lab = TestController::new();
     let entry = |value| EntryData {
         entity: vec![EntityData {
             entity_type: "user".to_owned(),
@@ -289,7 +292,7 @@ fn entities_that_come_twice_are_set_once_and_answered_once() {
 }
 
 fn ask(
-    lab: &mut Lab,
+    lab: &mut TestController,
     user: &str,
     body: impl Into<RequestBody>,
 ) -> (Vec<MetadataRecord>, ResponseBody) {
@@ -300,7 +303,7 @@ fn ask(
 
 #[test]
 fn delegation_tokens_live_until_they_expire() {
-    let mut lab = Lab::new();
+    let mut lab = TestController::new();
     let disabled = ask(&mut lab, "a", CreateDelegationTokenRequest::default()).1;
     let ResponseBody::CreateDelegationToken(disabled) = disabled else { panic!("{disabled:?}") };
     assert_eq!(disabled.error_code, 61);
@@ -326,7 +329,7 @@ fn delegation_tokens_live_until_they_expire() {
     let old = lab.run(old).1.into_body().expect("decided here");
     assert!(old.encode(&mut Writer::contiguous(256), 2).is_ok(), "without a requester");
 
-    let expire = |lab: &mut Lab, user: &str, expiry_time_period_ms| {
+    let expire = |lab: &mut TestController, user: &str, expiry_time_period_ms| {
         let hmac = created.hmac.clone();
         let request =
             ExpireDelegationTokenRequest { hmac, expiry_time_period_ms, ..Default::default() };

@@ -6,7 +6,7 @@ use ottla_wire::messages::{BrokerRegistrationChangeRecord, MetadataRecord};
 
 use super::sessions::SessionTouch;
 use crate::controller::{Controller, Touch};
-use crate::partitions::leaders::{BrokerChange, LookDue};
+use crate::partitions::leaders::{BrokerChange, ScanDue};
 
 const SESSION_TIMEOUT: &str = "broker.session.timeout.ms";
 
@@ -107,7 +107,7 @@ impl Controller {
         &self,
         broker: &BrokerImage,
         now: Millis,
-    ) -> (Vec<MetadataRecord>, Option<LookDue>) {
+    ) -> (Vec<MetadataRecord>, Option<ScanDue>) {
         let changed = BrokerChange { coming: broker.id, ..BrokerChange::NONE };
         let (mut records, next) = self.elect_missing(changed, None, now);
         records.insert(0, fencing(broker, -1));

@@ -151,7 +151,7 @@ impl Controller {
     }
 
     /// Runs the next step of an unfinished controlled shutdown, if any.
-    pub(crate) fn go_on_leaving(&self) -> Option<Decision<Self>> {
+    pub(crate) fn continue_controlled_shutdown(&self) -> Option<Decision<Self>> {
         let (records, left) = self.leave(self.next_leaving()?, Vec::new());
         Some(Decision { records, touches: left.into_iter().collect(), ..Decision::nothing() })
     }
@@ -184,7 +184,7 @@ impl Controller {
     ) -> Vec<MetadataRecord> {
         let version = self.metadata_version();
         let mut records = Vec::new();
-        if version.tells_directories() {
+        if version.supports_directories() {
             records.extend(self.directories_offline(broker, &request.offline_log_dirs));
         }
         if let Some(cordoned) =

@@ -82,7 +82,7 @@ impl Controller {
         if request.is_migrating_zk_broker {
             return Err(Refusal::silent(ErrorCode::BrokerIdNotRegistered));
         }
-        if self.metadata_version().tells_directories() {
+        if self.metadata_version().supports_directories() {
             self.check_directories(request)?;
         }
         self.check_features(&request.features)
@@ -137,7 +137,7 @@ impl Controller {
             max_supported_version: feature.max_supported_version,
             ..Default::default()
         });
-        let tells_directories = self.metadata_version().tells_directories();
+        let tells_directories = self.metadata_version().supports_directories();
         RegisterBrokerRecord {
             broker_id: request.broker_id,
             incarnation_id: request.incarnation_id,

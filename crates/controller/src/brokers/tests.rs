@@ -4,11 +4,11 @@ use ottla_wire::messages::*;
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::fence::PARTITIONS_PER_STEP_MAX;
-use crate::fixture::Lab;
+use crate::fixture::TestController;
 
 #[test]
 fn registered_brokers_are_unfenced_once_they_have_caught_up() {
-    let mut lab = Lab::new();
+    let mut lab = TestController::new();
     assert_eq!(lab.register(1, 1, -1), 0);
     let epoch = lab.epoch(1);
     let behind = BrokerHeartbeatRequest {
@@ -26,11 +26,11 @@ fn registered_brokers_are_unfenced_once_they_have_caught_up() {
 
 #[test]
 fn invalid_registrations_are_refused() {
-    let good = |lab: &mut Lab| {
+    let good = |lab: &mut TestController| {
         assert_eq!(lab.register(1, 1, -1), 0);
         lab.heartbeat(1, false);
     };
-    let mut lab = Lab::new();
+    let mut lab = TestController::new();
     good(&mut lab);
     // A second process uses the same ID while the first is alive.
     assert_eq!(lab.register(1, 2, -1), ErrorCode::DuplicateBrokerRegistration.code());
@@ -69,7 +69,7 @@ fn invalid_registrations_are_refused() {
 
 #[test]
 fn brokers_without_heartbeats_are_fenced_until_the_next_one() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     lab.topic("t", &[&[1, 2]]);
     assert_eq!(lab.partition("t", 0).leader, 1);
     lab.now += 5_000;
@@ -92,7 +92,7 @@ fn brokers_without_heartbeats_are_fenced_until_the_next_one() {
 
 #[test]
 fn brokers_that_are_reported_gone_are_fenced_and_register_again_at_once() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     lab.topic("t", &[&[1, 2]]);
     let last_words = BrokerHeartbeatRequest {
         broker_id: 1,
@@ -113,7 +113,7 @@ fn brokers_that_are_reported_gone_are_fenced_and_register_again_at_once() {
 
 #[test]
 fn brokers_with_many_partitions_are_fenced_in_steps() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     let count = PARTITIONS_PER_STEP_MAX + 1;
     let both: &[i32] = &[1, 2];
     let alone: &[i32] = &[1];
@@ -133,7 +133,7 @@ fn brokers_with_many_partitions_are_fenced_in_steps() {
 
 #[test]
 fn partitions_that_wait_for_a_lost_broker_are_looked_at_once() {
-    let mut lab = Lab::without_elr(&[1, 2]);
+    let mut lab = TestController::without_elr(&[1, 2]);
     let alone: &[i32] = &[1];
     lab.topic("t", &vec![alone; PARTITIONS_PER_STEP_MAX + 1]);
     lab.now += 5_000;
@@ -150,7 +150,7 @@ fn partitions_that_wait_for_a_lost_broker_are_looked_at_once() {
 }
 
 /// Runs steps until none is due, and returns the number of records of each.
-fn steps(lab: &mut Lab) -> Vec<usize> {
+fn steps(lab: &mut TestController) -> Vec<usize> {
     let mut steps = Vec::new();
     while lab.controller.next_deadline().is_some_and(|at| at <= lab.now) {
         steps.push(lab.expire().len());
@@ -161,7 +161,7 @@ fn steps(lab: &mut Lab) -> Vec<usize> {
 
 #[test]
 fn brokers_with_many_partitions_leave_and_return_in_steps() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     let count = 2 * PARTITIONS_PER_STEP_MAX + 1;
     let both: &[i32] = &[1, 2];
     let alone: &[i32] = &[1];
@@ -198,7 +198,7 @@ fn killed_brokers_with_many_partitions_register_once_these_have_changed() {
     let count = PARTITIONS_PER_STEP_MAX + 1;
     let alone: &[i32] = &[1];
     for was_fenced in [false, true] {
-        let mut lab = Lab::with_brokers(&[1]);
+        let mut lab = TestController::with_brokers(&[1]);
         lab.topic("t", &vec![alone; count]);
         lab.now += 9_000;
         if was_fenced {
@@ -217,7 +217,7 @@ fn killed_brokers_with_many_partitions_register_once_these_have_changed() {
 
 #[test]
 fn single_brokers_lead_again_after_an_unclean_shutdown() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     lab.topic("t", &[&[1]]);
     lab.now += 60_000;
     assert_eq!(lab.register(1, 2, -1), 0);
@@ -229,7 +229,7 @@ fn single_brokers_lead_again_after_an_unclean_shutdown() {
 
 #[test]
 fn controlled_shutdown_waits_for_new_leaders() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     lab.topic("t", &[&[1, 2]]);
     let answer = lab.heartbeat(1, true);
     assert!(!answer.should_shut_down && !answer.is_fenced);
@@ -244,7 +244,7 @@ fn controlled_shutdown_waits_for_new_leaders() {
 
 #[test]
 fn last_brokers_shut_down_at_once_and_lead_again_later() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     lab.topic("t", &[&[1]]);
     lab.heartbeat(1, true);
     let partition = lab.partition("t", 0);
@@ -259,7 +259,7 @@ fn last_brokers_shut_down_at_once_and_lead_again_later() {
 
 #[test]
 fn older_broker_epochs_are_refused() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     for (broker_id, broker_epoch) in [(1, lab.epoch(1) - 1), (7, 0)] {
         let request = BrokerHeartbeatRequest { broker_id, broker_epoch, ..Default::default() };
         let (records, response) = lab.call(request, 1);
@@ -271,9 +271,9 @@ fn older_broker_epochs_are_refused() {
 
 #[test]
 fn unregistered_brokers_are_removed() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     lab.topic("t", &[&[1, 2]]);
-    let ask = |lab: &mut Lab, broker_id: i32| {
+    let ask = |lab: &mut TestController, broker_id: i32| {
         let request = UnregisterBrokerRequest { broker_id, ..Default::default() };
         match lab.call(request, 0).1 {
             ResponseBody::UnregisterBroker(answer) => (answer.error_code, answer.error_message),
@@ -290,7 +290,7 @@ fn unregistered_brokers_are_removed() {
 
 #[test]
 fn local_brokers_register_at_once_after_a_crash() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     let image = lab.controller.image().clone();
     let settings = lab.controller.settings.clone();
     lab.controller = crate::controller::Controller::from_image(settings, image);

@@ -65,13 +65,13 @@ impl Controller {
 
     fn alter_resource(
         &self,
-        wanted: &AlterConfigsResource,
+        requested: &AlterConfigsResource,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
-        let resource = resource_of(wanted.resource_type, &wanted.resource_name)?;
+        let resource = resource_of(requested.resource_type, &requested.resource_name)?;
         let current = self.current(&resource);
         // If a setting is changed more than once, the last change wins.
         let by_name: BTreeMap<&str, &AlterableConfig> =
-            wanted.configs.iter().map(|config| (config.name.as_str(), config)).collect();
+            requested.configs.iter().map(|config| (config.name.as_str(), config)).collect();
         let mut changes = Vec::new();
         for (name, config) in by_name {
             let before = current.get(name);

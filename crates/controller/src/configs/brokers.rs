@@ -40,7 +40,7 @@ const ELSEWHERE: [Key; 5] = [
 ];
 
 /// TLS settings that can be updated dynamically, but only per listener.
-const SECURITY_AT_RUN_TIME: [&str; 10] = [
+const DYNAMIC_TLS_SETTINGS: [&str; 10] = [
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
     "ssl.keystore.key",
@@ -78,7 +78,7 @@ pub(super) fn validate(layers: Layers<'_>, name: &str, values: &Values) -> Resul
     let secrets: Vec<&str> = values
         .keys()
         .map(String::as_str)
-        .filter(|name| SECURITY_AT_RUN_TIME.contains(name))
+        .filter(|name| DYNAMIC_TLS_SETTINGS.contains(name))
         .collect();
     refuse(
         "These security configs can be dynamically updated only per-listener using the listener prefix",
@@ -91,7 +91,7 @@ pub(super) fn validate(layers: Layers<'_>, name: &str, values: &Values) -> Resul
         let what =
             "Cannot update these configs at default cluster level, broker id must be specified";
         let mut own = those(Update::PerBroker);
-        own.extend(values.keys().map(String::as_str).filter(|name| is_of_one_broker(name)));
+        own.extend(values.keys().map(String::as_str).filter(|name| is_per_broker(name)));
         refuse(what, &own)?;
     }
     let then = match name {
@@ -134,7 +134,7 @@ fn is_fixed_elsewhere(name: &str) -> bool {
 }
 
 /// Returns true for listener settings that can only be set per broker.
-fn is_of_one_broker(name: &str) -> bool {
+fn is_per_broker(name: &str) -> bool {
     let of_cluster = ["max.connections", "max.connection.creation.rate", "num.network.threads"];
     let key = name.strip_prefix(LISTENER).and_then(|rest| rest.split_once('.'));
     key.is_some_and(|(_, key)| !of_cluster.contains(&key))
@@ -163,7 +163,7 @@ fn validate_type(name: &str, value: &str) -> Result<(), Refusal> {
     let Some(key) = key_of(name) else { return Ok(()) };
     let refusal = |message: String| Err(Refusal::invalid_request(message));
     match (key.validate(value), key.kind, key.name) {
-        (Ok(()), Kind::List, name) if has_repetition(value) => {
+        (Ok(()), Kind::List, name) if has_duplicates(value) => {
             refusal(format!("Configuration '{name}' values must not be duplicated."))
         }
         (Ok(()), ..) => Ok(()),
@@ -179,7 +179,7 @@ fn validate_type(name: &str, value: &str) -> Result<(), Refusal> {
 
 /// Returns true if a list has duplicates. Kafka drops duplicates in a file but rejects them in a
 /// dynamic update.
-fn has_repetition(list: &str) -> bool {
+fn has_duplicates(list: &str) -> bool {
     let mut items = BTreeSet::new();
     !list_items(list).all(|item| items.insert(item))
 }
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_value_behind_a_good_one_surfaces_when_the_good_one_goes() {
+    fn shadowed_invalid_value_surfaces_when_its_override_is_removed() {
         let file = values(&[]);
         let good = values(&[("log.retention.ms", "5")]);
         let bad = values(&[("log.retention.ms", "0")]);

@@ -24,11 +24,11 @@ impl Controller {
 
     fn replace_values(
         &self,
-        wanted: &AlterConfigsResource,
+        requested: &AlterConfigsResource,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
-        let resource = resource_of(wanted.resource_type, &wanted.resource_name)?;
+        let resource = resource_of(requested.resource_type, &requested.resource_name)?;
         let current = self.current(&resource);
-        let by_name: BTreeMap<&str, Option<&String>> = wanted
+        let by_name: BTreeMap<&str, Option<&String>> = requested
             .configs
             .iter()
             .map(|config| (config.name.as_str(), config.value.as_ref()))

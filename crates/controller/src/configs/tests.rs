@@ -6,7 +6,7 @@ use ottla_wire::messages::{
     alter_configs_request,
 };
 
-use crate::fixture::Lab;
+use crate::fixture::TestController;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
@@ -14,7 +14,7 @@ const METRICS: i8 = 16;
 const GROUP: i8 = 32;
 
 fn alter(
-    lab: &mut Lab,
+    lab: &mut TestController,
     resource: (i8, &str),
     change: (&str, Option<&str>, i8),
 ) -> (Vec<MetadataRecord>, i16, Option<String>) {
@@ -204,7 +204,7 @@ fn refused_changes_have_kafkas_messages() {
             "Illegal client matching pattern: client_id=a=b",
         ),
     ];
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     lab.topic("ok.1", &[&[1]]);
     for (resource, change, code, message) in cases {
         let (records, found, words) = alter(&mut lab, resource, change);
@@ -215,7 +215,7 @@ fn refused_changes_have_kafkas_messages() {
 
 #[test]
 fn values_are_set_appended_subtracted_and_deleted() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     lab.topic("t", &[&[1]]);
     let steps: [(&str, Option<&str>, i8, Option<&str>); 7] = [
         ("cleanup.policy", Some("compact"), 2, Some("delete,compact")),
@@ -243,7 +243,7 @@ fn values_are_set_appended_subtracted_and_deleted() {
 
 #[test]
 fn new_minimums_clear_eligible_replicas() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     lab.topic("t", &[&[1]]);
     let (records, ..) = alter(&mut lab, (TOPIC, "t"), ("min.insync.replicas", Some("2"), 0));
     let names: Vec<&str> = records
@@ -259,7 +259,7 @@ fn new_minimums_clear_eligible_replicas() {
 
 #[test]
 fn alter_configs_deletes_values_it_does_not_name() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     lab.topic("t", &[&[1]]);
     lab.set_topic_config("t", "retention.ms", "1");
     lab.set_topic_config("t", "segment.ms", "2");
@@ -298,7 +298,7 @@ fn requests_for_more_than_ten_thousand_records_are_refused() {
             AlterConfigsResource { resource_type, resource_name, configs, ..Default::default() };
         let resources = vec![resource];
         let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
-        let (records, response) = Lab::with_brokers(&[1]).call(request, 1);
+        let (records, response) = TestController::with_brokers(&[1]).call(request, 1);
         let ResponseBody::IncrementalAlterConfigs(response) = response else { panic!() };
         assert_eq!(response.responses[0].error_code, code, "{count}");
         assert_eq!(records.is_empty(), code != 0, "{count}");
@@ -316,7 +316,7 @@ fn requests_for_more_than_ten_thousand_records_are_refused() {
         };
         let resources = vec![resource];
         let request = AlterConfigsRequest { resources, ..Default::default() };
-        let (records, response) = Lab::with_brokers(&[1]).call(request, 2);
+        let (records, response) = TestController::with_brokers(&[1]).call(request, 2);
         let ResponseBody::AlterConfigs(response) = response else { panic!() };
         assert_eq!(response.responses[0].error_code, code, "{count}");
         assert_eq!(records.is_empty(), code != 0, "{count}");
@@ -329,7 +329,7 @@ fn text(value: &str) -> Option<String> {
 
 #[test]
 fn replacing_all_cluster_settings_keeps_the_identity_of_the_bucket() {
-    let mut lab = Lab::without_elr(&[1]);
+    let mut lab = TestController::without_elr(&[1]);
     for (name, value) in [("ottla.remote.storage.id", "first"), ("log.retention.ms", "5")] {
         assert_eq!(alter(&mut lab, (BROKER, ""), (name, Some(value), 0)).1, 0);
     }

@@ -89,7 +89,7 @@ impl Controller {
             );
         }
         if resource.kind == ResourceType::Group
-            && value.is_some_and(|value| group::asks_for_own_key(name, value))
+            && value.is_some_and(|value| group::enables_ottla_setting(name, value))
             && let Some(other) =
                 self.image.brokers.values().find(|broker| !broker.serves_own_group_keys())
         {

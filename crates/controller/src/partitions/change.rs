@@ -377,7 +377,7 @@ impl PartitionChange<'_> {
     }
 
     fn record_assignment(&self, record: &mut PartitionChangeRecord) {
-        if self.version.tells_directories() {
+        if self.version.supports_directories() {
             let directories: Vec<Uuid> = self
                 .replicas
                 .iter()

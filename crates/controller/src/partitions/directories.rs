@@ -22,7 +22,7 @@ impl Controller {
             let error_code = code.code();
             Outcome::answer(AssignReplicasToDirsResponse { error_code, ..Default::default() })
         };
-        if !self.metadata_version().tells_directories() {
+        if !self.metadata_version().supports_directories() {
             return refuse(ErrorCode::UnsupportedVersion);
         }
         if let Err(refusal) = self.check_broker_epoch(request.broker_id, request.broker_epoch) {
@@ -35,7 +35,7 @@ impl Controller {
         let directories = request
             .directories
             .into_iter()
-            .map(|wanted| self.assign(broker, wanted, &mut records))
+            .map(|requested| self.assign(broker, requested, &mut records))
             .collect();
         Outcome::new(records, AssignReplicasToDirsResponse { directories, ..Default::default() })
     }
@@ -43,21 +43,21 @@ impl Controller {
     fn assign(
         &self,
         broker: &BrokerImage,
-        wanted: WantedDirectory,
+        requested: WantedDirectory,
         records: &mut Vec<MetadataRecord>,
     ) -> DirectoryData {
-        let changed = match wanted.id {
+        let changed = match requested.id {
             // The log is gone, so the replica can no longer be assumed to have every record.
             directory::LOST => BrokerChange { unclean: broker.id, ..BrokerChange::NONE },
             id if !broker.has_online_directory(id) => BrokerChange::leaving(broker.id),
             _ => BrokerChange::NONE,
         };
         let mut topics = Vec::new();
-        for topic in wanted.topics {
+        for topic in requested.topics {
             let mut partitions = Vec::new();
             for partition in topic.partitions {
                 let key = (topic.topic_id, partition.partition_index);
-                let outcome = self.assign_one(broker.id, key, wanted.id, changed, records);
+                let outcome = self.assign_one(broker.id, key, requested.id, changed, records);
                 partitions.push(PartitionData {
                     partition_index: partition.partition_index,
                     error_code: outcome.err().unwrap_or(ErrorCode::None).code(),
@@ -66,7 +66,7 @@ impl Controller {
             }
             topics.push(TopicData { topic_id: topic.topic_id, partitions, ..Default::default() });
         }
-        DirectoryData { id: wanted.id, topics, ..Default::default() }
+        DirectoryData { id: requested.id, topics, ..Default::default() }
     }
 
     fn assign_one(

@@ -32,24 +32,24 @@ impl Controller {
     fn alter_topic(
         &self,
         broker: i32,
-        wanted: WantedTopic,
+        requested: WantedTopic,
         version: i16,
         records: &mut Vec<MetadataRecord>,
     ) -> TopicData {
-        let topic = self.image.topics.by_id(wanted.topic_id);
-        let partitions = wanted.partitions.into_iter().map(|mut wanted| {
+        let topic = self.image.topics.by_id(requested.topic_id);
+        let partitions = requested.partitions.into_iter().map(|mut requested| {
             if version < 3 {
-                wanted.new_isr_with_epochs = without_epochs(&wanted.new_isr);
+                requested.new_isr_with_epochs = without_epochs(&requested.new_isr);
             }
-            let index = wanted.partition_index;
+            let index = requested.partition_index;
             let outcome = match topic {
                 None => Err(ErrorCode::UnknownTopicId),
-                Some(topic) => self.alter_isr(broker, topic, &wanted, records),
+                Some(topic) => self.alter_isr(broker, topic, &requested, records),
             };
             answer(index, outcome)
         });
         let partitions = partitions.collect();
-        TopicData { topic_id: wanted.topic_id, partitions, ..Default::default() }
+        TopicData { topic_id: requested.topic_id, partitions, ..Default::default() }
     }
 
     /// Appends the change record and returns the partition's new state.
@@ -57,17 +57,17 @@ impl Controller {
         &self,
         broker: i32,
         topic: &TopicImage,
-        wanted: &Wanted,
+        requested: &Wanted,
         records: &mut Vec<MetadataRecord>,
     ) -> Result<PartitionImage, ErrorCode> {
-        let index = wanted.partition_index;
+        let index = requested.partition_index;
         let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let recovery = self.check(broker, partition, wanted)?;
+        let recovery = self.check(broker, partition, requested)?;
         let mut change = self.change((topic.id, index), partition, |id| self.is_active(id));
         if self.unclean_election_enabled(&topic.name) {
             change.election = Election::Unclean;
         }
-        change.isr = broker_ids(wanted);
+        change.isr = broker_ids(requested);
         change.recovery = recovery;
         let Some(record) = change.build() else { return Ok(partition.clone()) };
         let mut altered = partition.clone();
@@ -86,38 +86,38 @@ impl Controller {
         &self,
         broker: i32,
         partition: &PartitionImage,
-        wanted: &Wanted,
+        requested: &Wanted,
     ) -> Result<LeaderRecovery, ErrorCode> {
         // A newer epoch means that another controller is active.
-        if wanted.leader_epoch > partition.leader_epoch
-            || wanted.partition_epoch > partition.partition_epoch
+        if requested.leader_epoch > partition.leader_epoch
+            || requested.partition_epoch > partition.partition_epoch
         {
             return Err(ErrorCode::NotController);
         }
-        if wanted.leader_epoch < partition.leader_epoch {
+        if requested.leader_epoch < partition.leader_epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
         if broker != partition.leader {
             return Err(ErrorCode::InvalidRequest);
         }
-        if wanted.partition_epoch < partition.partition_epoch {
+        if requested.partition_epoch < partition.partition_epoch {
             return Err(ErrorCode::InvalidUpdateVersion);
         }
-        let isr = broker_ids(wanted);
+        let isr = broker_ids(requested);
         let mut sorted = isr.clone();
         sorted.sort_unstable();
         let repeats = sorted.windows(2).any(|pair| pair[0] == pair[1]);
-        let strange = isr.iter().any(|id| !partition.replicas.contains(id));
-        if isr.is_empty() || repeats || strange || !isr.contains(&partition.leader) {
+        let has_non_replica = isr.iter().any(|id| !partition.replicas.contains(id));
+        if isr.is_empty() || repeats || has_non_replica || !isr.contains(&partition.leader) {
             return Err(ErrorCode::InvalidRequest);
         }
-        let recovery = LeaderRecovery::from_code(wanted.leader_recovery_state)
+        let recovery = LeaderRecovery::from_code(requested.leader_recovery_state)
             .ok_or(ErrorCode::InvalidRequest)?;
         let recovering = recovery == LeaderRecovery::Recovering;
         if recovering && (isr.len() > 1 || partition.leader_recovery == LeaderRecovery::Recovered) {
             return Err(ErrorCode::InvalidRequest);
         }
-        if wanted.new_isr_with_epochs.iter().any(|state| !self.is_eligible(state)) {
+        if requested.new_isr_with_epochs.iter().any(|state| !self.is_eligible(state)) {
             return Err(ErrorCode::IneligibleReplica);
         }
         Ok(recovery)
@@ -132,8 +132,8 @@ impl Controller {
     }
 }
 
-fn broker_ids(wanted: &Wanted) -> Vec<i32> {
-    wanted.new_isr_with_epochs.iter().map(|state| state.broker_id).collect()
+fn broker_ids(requested: &Wanted) -> Vec<i32> {
+    requested.new_isr_with_epochs.iter().map(|state| state.broker_id).collect()
 }
 
 fn without_epochs(isr: &[i32]) -> Vec<BrokerState> {

@@ -16,17 +16,17 @@ use crate::index::PartitionKey;
 /// Limits on the elections performed and the partitions examined in one step. The next step resumes
 /// immediately.
 const ELECTIONS_PER_STEP_MAX: usize = 1_000;
-pub(super) const LOOKS_PER_STEP_MAX: usize = 5_000;
+pub(super) const SCANNED_PER_STEP_MAX: usize = 5_000;
 
 /// When a partition scan, or its next step, is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LookDue {
+pub struct ScanDue {
     pub(crate) at: Millis,
     /// The last partition of the previous step, or `None` at the start of a scan.
     after: Option<PartitionKey>,
 }
 
-impl LookDue {
+impl ScanDue {
     pub(crate) fn first(at: Millis) -> Self {
         Self { at, after: None }
     }
@@ -169,7 +169,7 @@ impl Controller {
             Some(self.election(Election::Preferred, key, rules, partition))
         };
         let (records, next) = self.change_where(partitions, change, now);
-        let next = next.unwrap_or_else(|| LookDue::first(now + self.balance_interval_ms()));
+        let next = next.unwrap_or_else(|| ScanDue::first(now + self.balance_interval_ms()));
         Decision { records, touches: vec![Touch::BalanceDue(next)], ..Decision::nothing() }
     }
 
@@ -184,7 +184,7 @@ impl Controller {
         };
         let (records, next) = self.change_where(self.index.leaderless(due.after), change, now);
         let next =
-            next.unwrap_or_else(|| LookDue::first(now + self.unclean_election_interval_ms()));
+            next.unwrap_or_else(|| ScanDue::first(now + self.unclean_election_interval_ms()));
         Decision { records, touches: vec![Touch::UncleanElectionDue(next)], ..Decision::nothing() }
     }
 
@@ -202,7 +202,7 @@ impl Controller {
         changed: BrokerChange,
         after: Option<PartitionKey>,
         now: Millis,
-    ) -> (Vec<MetadataRecord>, Option<LookDue>) {
+    ) -> (Vec<MetadataRecord>, Option<ScanDue>) {
         let change = |key: PartitionKey, rules: ElectionRules, partition| {
             Some(self.change_after(changed, rules, key, partition))
         };
@@ -229,7 +229,7 @@ impl Controller {
         partitions: impl Iterator<Item = PartitionKey>,
         change: impl Fn(PartitionKey, ElectionRules, &'a PartitionImage) -> Option<PartitionChange<'a>>,
         now: Millis,
-    ) -> (Vec<MetadataRecord>, Option<LookDue>) {
+    ) -> (Vec<MetadataRecord>, Option<ScanDue>) {
         let mut records = Vec::new();
         let mut last = LastTopic::default();
         let mut elect = |key: PartitionKey| {
@@ -239,8 +239,8 @@ impl Controller {
         };
         for (looks, key) in (1..).zip(partitions) {
             records.extend(elect(key));
-            if records.len() >= ELECTIONS_PER_STEP_MAX || looks >= LOOKS_PER_STEP_MAX {
-                return (records, Some(LookDue { at: now, after: Some(key) }));
+            if records.len() >= ELECTIONS_PER_STEP_MAX || looks >= SCANNED_PER_STEP_MAX {
+                return (records, Some(ScanDue { at: now, after: Some(key) }));
             }
         }
         (records, None)

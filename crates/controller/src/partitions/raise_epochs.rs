@@ -65,9 +65,9 @@ mod tests {
     use ottla_wire::messages::alter_partition_request;
 
     use super::*;
-    use crate::fixture::Lab;
+    use crate::fixture::TestController;
 
-    fn raise(lab: &mut Lab, leader_epoch: i32, partition_epoch: i32) -> PartitionImage {
+    fn raise(lab: &mut TestController, leader_epoch: i32, partition_epoch: i32) -> PartitionImage {
         let topic = alter_partition_request::TopicData {
             topic_id: lab.controller.image.topics.id_of("t").expect("the topic exists"),
             partitions: vec![PartitionData { leader_epoch, partition_epoch, ..Default::default() }],
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn only_the_epochs_change_and_only_upwards_from_the_state_that_was_seen() {
-        let mut lab = Lab::with_store(&[1, 2], true);
+        let mut lab = TestController::with_store(&[1, 2], true);
         lab.topic("t", &[&[1, 2]]);
         let raised =
             PartitionImage { leader_epoch: 1_004, partition_epoch: 1, ..lab.partition("t", 0) };

@@ -83,12 +83,12 @@ impl Controller {
             .partition(index)
             .ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
         match &target.replicas {
-            None => self.take_back(topic, index, partition),
+            None => self.cancel_reassignment(topic, index, partition),
             Some(replicas) => self.begin(topic, index, partition, replicas, allow_factor_change),
         }
     }
 
-    fn take_back(
+    fn cancel_reassignment(
         &self,
         topic: &TopicImage,
         index: i32,

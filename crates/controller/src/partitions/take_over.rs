@@ -83,11 +83,12 @@ impl Controller {
         for topic in request.topics {
             let partitions = topic.partitions.iter().map(|wanted| {
                 let key = (topic.topic_id, wanted.partition_index);
-                let outcome = self.give_away(key, wanted, &load).map(|(record, given)| {
-                    *load.entry(given.leader).or_default() += 1;
-                    records.push(MetadataRecord::PartitionChange(record));
-                    given
-                });
+                let outcome =
+                    self.fail_over_partition(key, wanted, &load).map(|(record, given)| {
+                        *load.entry(given.leader).or_default() += 1;
+                        records.push(MetadataRecord::PartitionChange(record));
+                        given
+                    });
                 answer(wanted.partition_index, outcome)
             });
             let partitions = partitions.collect();
@@ -97,7 +98,7 @@ impl Controller {
     }
 
     /// Fails over one partition. Returns the change record and the partition's new state.
-    fn give_away(
+    fn fail_over_partition(
         &self,
         key: PartitionKey,
         wanted: &Wanted,
@@ -114,7 +115,8 @@ impl Controller {
         if partition.has_leader() {
             return Err(ErrorCode::ElectionNotNeeded);
         }
-        let taker = self.taker(partition, load).ok_or(ErrorCode::EligibleLeadersNotAvailable)?;
+        let taker =
+            self.failover_target(partition, load).ok_or(ErrorCode::EligibleLeadersNotAvailable)?;
         let mut change = self.change(key, partition, |id| id == taker.id);
         change.election = Election::TakeOver(taker.id);
         change.isr = vec![taker.id];
@@ -131,7 +133,7 @@ impl Controller {
     }
 
     /// Picks the most suitable broker, breaking ties by lowest load.
-    fn taker(&self, partition: &PartitionImage, load: &Load) -> Option<&BrokerImage> {
+    fn failover_target(&self, partition: &PartitionImage, load: &Load) -> Option<&BrokerImage> {
         let brokers = self.image.brokers.values().filter(|broker| may_take_over(broker));
         let ranked = brokers.filter_map(|broker| {
             let led = load.get(&broker.id).copied().unwrap_or(0);

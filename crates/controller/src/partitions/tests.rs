@@ -10,15 +10,15 @@ use ottla_wire::messages::update_features_request::FeatureUpdateKey;
 use ottla_wire::messages::*;
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::leaders::LOOKS_PER_STEP_MAX;
-use crate::fixture::Lab;
+use super::leaders::SCANNED_PER_STEP_MAX;
+use crate::fixture::TestController;
 
-fn state(lab: &Lab, broker_id: i32) -> BrokerState {
+fn state(lab: &TestController, broker_id: i32) -> BrokerState {
     BrokerState { broker_id, broker_epoch: lab.epoch(broker_id), ..Default::default() }
 }
 
 /// Builds an ISR change request from the leader of `t-0`.
-pub(super) fn wanted(lab: &Lab, isr: &[i32]) -> PartitionData {
+pub(super) fn wanted(lab: &TestController, isr: &[i32]) -> PartitionData {
     let partition = lab.partition("t", 0);
     PartitionData {
         partition_index: 0,
@@ -30,7 +30,11 @@ pub(super) fn wanted(lab: &Lab, isr: &[i32]) -> PartitionData {
     }
 }
 
-pub(super) fn alter(lab: &mut Lab, broker_id: i32, partition: PartitionData) -> (i16, Vec<i32>) {
+pub(super) fn alter(
+    lab: &mut TestController,
+    broker_id: i32,
+    partition: PartitionData,
+) -> (i16, Vec<i32>) {
     let topic_id = lab.controller.image().topics.id_of("t").expect("the topic exists");
     let topic = TopicData { topic_id, partitions: vec![partition], ..Default::default() };
     let request = AlterPartitionRequest {
@@ -44,7 +48,10 @@ pub(super) fn alter(lab: &mut Lab, broker_id: i32, partition: PartitionData) -> 
     (partition.error_code, partition.isr.clone())
 }
 
-pub(super) fn reassign(lab: &mut Lab, replicas: Option<&[i32]>) -> (i16, Option<String>) {
+pub(super) fn reassign(
+    lab: &mut TestController,
+    replicas: Option<&[i32]>,
+) -> (i16, Option<String>) {
     let partition = ReassignablePartition {
         partition_index: 0,
         replicas: replicas.map(<[i32]>::to_vec),
@@ -63,7 +70,7 @@ pub(super) fn reassign(lab: &mut Lab, replicas: Option<&[i32]>) -> (i16, Option<
     (partition.error_code, partition.error_message.clone())
 }
 
-fn elect(lab: &mut Lab, election_type: i8, topic: &str) -> (i16, Option<String>) {
+fn elect(lab: &mut TestController, election_type: i8, topic: &str) -> (i16, Option<String>) {
     let topics =
         TopicPartitions { topic: topic.to_owned(), partitions: vec![0], ..Default::default() };
     let request = ElectLeadersRequest {
@@ -77,7 +84,7 @@ fn elect(lab: &mut Lab, election_type: i8, topic: &str) -> (i16, Option<String>)
 }
 
 /// Lets one broker's session expire while the other brokers keep sending heartbeats.
-pub(super) fn silence(lab: &mut Lab, broker: i32, others: &[i32]) {
+pub(super) fn silence(lab: &mut TestController, broker: i32, others: &[i32]) {
     lab.now += 9_000;
     for other in others {
         lab.heartbeat(*other, false);
@@ -89,7 +96,7 @@ pub(super) fn silence(lab: &mut Lab, broker: i32, others: &[i32]) {
 
 #[test]
 fn leaders_shrink_and_grow_their_in_sync_sets() {
-    let mut lab = Lab::with_brokers(&[1, 2, 3]);
+    let mut lab = TestController::with_brokers(&[1, 2, 3]);
     lab.topic("t", &[&[1, 2, 3]]);
     for isr in [&[1, 2][..], &[1], &[1, 2, 3]] {
         let request = wanted(&lab, isr);
@@ -114,7 +121,7 @@ fn invalid_in_sync_sets_are_refused() {
         (1, |wanted| wanted.leader_recovery_state = 1, E::InvalidRequest),
         (1, |wanted| wanted.new_isr_with_epochs[1].broker_epoch += 1, E::IneligibleReplica),
     ];
-    let mut lab = Lab::with_brokers(&[1, 2, 3]);
+    let mut lab = TestController::with_brokers(&[1, 2, 3]);
     lab.topic("t", &[&[1, 2]]);
     for (broker, spoil, code) in cases {
         let mut request = wanted(&lab, &[1, 2]);
@@ -126,7 +133,7 @@ fn invalid_in_sync_sets_are_refused() {
 
 #[test]
 fn reassignments_complete_once_new_replicas_are_in_sync() {
-    let mut lab = Lab::with_brokers(&[1, 2, 3]);
+    let mut lab = TestController::with_brokers(&[1, 2, 3]);
     lab.topic("t", &[&[1, 2]]);
     assert_eq!(reassign(&mut lab, Some(&[3, 2])), (0, None));
     let open = lab.partition("t", 0);
@@ -145,7 +152,7 @@ fn reassignments_complete_once_new_replicas_are_in_sync() {
 
 #[test]
 fn cancelled_reassignments_restore_the_replicas() {
-    let mut lab = Lab::with_brokers(&[1, 2, 3]);
+    let mut lab = TestController::with_brokers(&[1, 2, 3]);
     lab.topic("t", &[&[1, 2]]);
     assert_eq!(reassign(&mut lab, None), (85, None), "Kafka has no words for it");
     reassign(&mut lab, Some(&[3, 2]));
@@ -158,7 +165,7 @@ fn cancelled_reassignments_restore_the_replicas() {
 
 #[test]
 fn preferred_leaders_are_elected_on_request_and_periodically() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     lab.topic("t", &[&[1, 2]]);
     let settled = (84, Some(ErrorCode::ElectionNotNeeded.message().to_owned()));
     assert_eq!(elect(&mut lab, 0, "t"), settled);
@@ -180,8 +187,8 @@ fn preferred_leaders_are_elected_on_request_and_periodically() {
 }
 
 #[test]
-fn unknown_election_types_without_partitions_are_no_error() {
-    let mut lab = Lab::with_brokers(&[1]);
+fn unknown_election_type_without_partitions_is_not_an_error() {
+    let mut lab = TestController::with_brokers(&[1]);
     lab.topic("t", &[&[1]]);
     for (topic_partitions, expected) in
         [(Some(Vec::new()), ErrorCode::None), (None, ErrorCode::InvalidRequest)]
@@ -199,7 +206,7 @@ fn unknown_election_types_without_partitions_are_no_error() {
 #[test]
 fn unclean_elections_need_the_topics_consent() {
     for (enabled, leader) in [("false", NO_LEADER), ("true", 2)] {
-        let mut lab = Lab::with_brokers(&[1, 2]);
+        let mut lab = TestController::with_brokers(&[1, 2]);
         lab.topic("t", &[&[1, 2]]);
         lab.set_topic_config("t", "unclean.leader.election.enable", enabled);
         let request = wanted(&lab, &[1]);
@@ -215,10 +222,10 @@ fn unclean_elections_need_the_topics_consent() {
 }
 
 #[test]
-fn periodic_elections_go_on_behind_partitions_without_their_preferred_leader() {
-    let mut lab = Lab::with_brokers(&[1, 2, 3]);
+fn periodic_elections_continue_past_partitions_without_their_preferred_leader() {
+    let mut lab = TestController::with_brokers(&[1, 2, 3]);
     let of_lost: &[i32] = &[3, 1];
-    lab.topic("lost", &vec![of_lost; LOOKS_PER_STEP_MAX]);
+    lab.topic("lost", &vec![of_lost; SCANNED_PER_STEP_MAX]);
     lab.topic("t", &[&[2, 1]]);
     silence(&mut lab, 3, &[1, 2]);
     silence(&mut lab, 2, &[1]);
@@ -237,7 +244,7 @@ fn periodic_elections_go_on_behind_partitions_without_their_preferred_leader() {
 
 #[test]
 fn replicas_stay_eligible_below_min_insync_replicas() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     lab.topic("t", &[&[1, 2]]);
     lab.set_topic_config("t", "min.insync.replicas", "2");
     silence(&mut lab, 2, &[1]);
@@ -255,7 +262,7 @@ fn replicas_stay_eligible_below_min_insync_replicas() {
 }
 
 /// A broker reports the directory of its replica of `t-0`.
-fn assign(lab: &mut Lab, broker_id: i32, directory: Uuid) {
+fn assign(lab: &mut TestController, broker_id: i32, directory: Uuid) {
     let topic = assignments::TopicData {
         topic_id: lab.controller.image().topics.id_of("t").expect("the topic exists"),
         partitions: vec![assignments::PartitionData::default()],
@@ -277,8 +284,8 @@ fn assign(lab: &mut Lab, broker_id: i32, directory: Uuid) {
 }
 
 /// Sets up `t-0` with broker 1 as leader and broker 2 in the ELR after a clean shutdown.
-fn lab_with_eligible_replica() -> Lab {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+fn lab_with_eligible_replica() -> TestController {
+    let mut lab = TestController::with_brokers(&[1, 2]);
     lab.topic("t", &[&[1, 2]]);
     lab.set_topic_config("t", "min.insync.replicas", "2");
     lab.heartbeat(2, true);
@@ -319,7 +326,7 @@ fn replicas_without_their_log_are_not_eligible() {
 
 #[test]
 fn any_replica_leads_when_all_have_lost_their_log() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     lab.topic("t", &[&[1, 2]]);
     silence(&mut lab, 2, &[1]);
     silence(&mut lab, 1, &[]);
@@ -336,7 +343,7 @@ fn any_replica_leads_when_all_have_lost_their_log() {
 /// A broker deletes the log of a removed replica.
 #[test]
 fn removed_replicas_are_not_eligible_when_they_are_added_again() {
-    let mut lab = Lab::with_brokers(&[1, 2, 3, 4]);
+    let mut lab = TestController::with_brokers(&[1, 2, 3, 4]);
     lab.topic("t", &[&[1, 2, 4]]);
     lab.set_topic_config("t", "min.insync.replicas", "3");
     silence(&mut lab, 4, &[1, 2, 3]);
@@ -354,9 +361,9 @@ fn removed_replicas_are_not_eligible_when_they_are_added_again() {
 /// A leaderless partition's ISR can become empty only if ELR was disabled when it lost its leader.
 #[test]
 fn last_replica_in_sync_is_the_last_known_leader() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     lab.topic("t", &[&[1]]);
-    let set_level = |lab: &mut Lab, max_version_level, upgrade_type| {
+    let set_level = |lab: &mut TestController, max_version_level, upgrade_type| {
         let feature = ELR_VERSION.to_owned();
         let update =
             FeatureUpdateKey { feature, max_version_level, upgrade_type, ..Default::default() };
@@ -377,7 +384,7 @@ fn last_replica_in_sync_is_the_last_known_leader() {
 
 #[test]
 fn requests_reassign_ten_thousand_partitions_at_most() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     for name in ["a", "b"] {
         lab.topic(name, &[&[1][..]; 5_001]);
     }

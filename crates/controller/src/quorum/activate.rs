@@ -14,7 +14,7 @@ use ottla_wire::messages::{
 
 use crate::brokers::sessions::SessionTouch;
 use crate::controller::{Controller, Touch};
-use crate::partitions::leaders::LookDue;
+use crate::partitions::leaders::ScanDue;
 use crate::request::Response;
 
 impl Controller {
@@ -37,13 +37,13 @@ impl Controller {
         if self.settings.server.flag("auto.leader.rebalance.enable") {
             decision
                 .touches
-                .push(Touch::BalanceDue(LookDue::first(now + self.balance_interval_ms())));
+                .push(Touch::BalanceDue(ScanDue::first(now + self.balance_interval_ms())));
         }
-        let unclean = LookDue::first(now + self.unclean_election_interval_ms());
+        let unclean = ScanDue::first(now + self.unclean_election_interval_ms());
         decision.touches.push(Touch::UncleanElectionDue(unclean));
         if self.index.leaderless(None).next().is_some() {
             // The previous controller may have stopped partway through these elections.
-            decision.touches.push(Touch::MissingLeadersDue(Some(LookDue::first(now))));
+            decision.touches.push(Touch::MissingLeadersDue(Some(ScanDue::first(now))));
         }
         let idle = self.no_op_interval_ms().map(|interval| Touch::NoOpDue(now + interval));
         let tokens = Touch::TokensDue(now + self.token_check_interval_ms());

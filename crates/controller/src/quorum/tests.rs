@@ -4,7 +4,7 @@ use ottla_wire::messages::update_features_request::FeatureUpdateKey;
 use ottla_wire::messages::*;
 
 use crate::controller::Controller;
-use crate::fixture::Lab;
+use crate::fixture::TestController;
 use crate::request::{Request, Settings};
 
 fn feature(name: &str, feature_level: i16) -> MetadataRecord {
@@ -41,7 +41,7 @@ fn empty_logs_begin_with_kafkas_records() {
 
 #[test]
 fn logs_with_a_metadata_version_get_no_first_records() {
-    let mut lab = Lab::new();
+    let mut lab = TestController::new();
     assert_eq!(lab.run(Request::activate([0, 0])).0, []);
 }
 
@@ -64,8 +64,8 @@ fn interrupted_first_transactions_are_aborted_and_repeated() {
 
 #[test]
 fn producer_id_blocks_never_overlap() {
-    let mut lab = Lab::with_brokers(&[1]);
-    let ask = |lab: &mut Lab, broker_epoch: i64| {
+    let mut lab = TestController::with_brokers(&[1]);
+    let ask = |lab: &mut TestController, broker_epoch: i64| {
         let request =
             AllocateProducerIdsRequest { broker_id: 1, broker_epoch, ..Default::default() };
         match lab.call(request, 0).1 {
@@ -141,7 +141,7 @@ fn feature_updates_are_checked_against_every_node() {
         ),
     ];
     for (feature, max_version_level, upgrade_type, reason) in cases {
-        let mut lab = Lab::with_brokers(&[1]);
+        let mut lab = TestController::with_brokers(&[1]);
         let update = FeatureUpdateKey {
             feature: feature.to_owned(),
             max_version_level,
@@ -159,7 +159,7 @@ fn feature_updates_are_checked_against_every_node() {
 
 #[test]
 fn replaying_an_image_yields_the_same_controller() {
-    let mut lab = Lab::with_brokers(&[1, 2]);
+    let mut lab = TestController::with_brokers(&[1, 2]);
     lab.topic("a", &[&[1, 2], &[2, 1]]);
     let mut replayed = Controller::new(Settings::new("cluster", 1, Default::default()));
     for (offset, record) in (0..).zip(&lab.controller.image().to_records()) {
@@ -171,7 +171,7 @@ fn replaying_an_image_yields_the_same_controller() {
 
 #[test]
 fn registered_controllers_can_be_unregistered_from_level_33_on() {
-    let unregister = |lab: &mut Lab, controller_id: i32| {
+    let unregister = |lab: &mut TestController, controller_id: i32| {
         let request = UnregisterControllerRequest { controller_id, ..Default::default() };
         match lab.call(request, 0) {
             (records, ResponseBody::UnregisterController(answer)) => {
@@ -180,7 +180,7 @@ fn registered_controllers_can_be_unregistered_from_level_33_on() {
             (_, other) => panic!("{other:?}"),
         }
     };
-    let mut lab = Lab::new();
+    let mut lab = TestController::new();
     let register = ControllerRegistrationRequest { controller_id: 7, ..Default::default() };
     lab.call(register, 0);
     assert!(lab.controller.image().controllers.contains_key(&7));

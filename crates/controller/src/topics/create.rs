@@ -267,7 +267,7 @@ impl Controller {
 
     /// Returns the effective value of every topic setting, given these overrides.
     fn effective_configs(&self, configs: &Values) -> Vec<CreatableTopicConfigs> {
-        let entries = topic::told_of(Some(configs)).map(|entry| {
+        let entries = topic::described_keys(Some(configs)).map(|entry| {
             let nearest = resolve::topic(entry, Some(configs), self.layers()).into_iter().next();
             let (value, source) = nearest
                 .map_or((None, resolve::Source::Default), |layer| (layer.value, layer.source));

@@ -16,13 +16,13 @@ use crate::mutation_quota::Mutations;
 use crate::refusal::Refusal;
 
 /// Requested names or IDs in request order, with duplicate tracking.
-struct Given<T> {
+struct RequestedItems<T> {
     order: Vec<T>,
     seen: BTreeSet<T>,
     repeated: BTreeSet<T>,
 }
 
-impl<T: Clone + Ord> Given<T> {
+impl<T: Clone + Ord> RequestedItems<T> {
     fn new() -> Self {
         Self { order: Vec::new(), seen: BTreeSet::new(), repeated: BTreeSet::new() }
     }
@@ -51,7 +51,7 @@ impl Controller {
             return Outcome::answer(deletion_disabled(&request, version));
         }
         let mut responses = Vec::new();
-        let (names, ids) = sort_out(request, &mut responses);
+        let (names, ids) = split_names_and_ids(request, &mut responses);
         for name in &names.repeated {
             let refusal = Refusal::invalid_request("Duplicate topic name.");
             responses.push(refused(Some(name), Uuid::ZERO, refusal));
@@ -112,12 +112,12 @@ impl Controller {
 }
 
 /// Splits the request into names and IDs, rejecting entries that have neither or both.
-fn sort_out(
+fn split_names_and_ids(
     request: DeleteTopicsRequest,
     responses: &mut Vec<DeletableTopicResult>,
-) -> (Given<String>, Given<Uuid>) {
-    let mut names = Given::new();
-    let mut ids = Given::new();
+) -> (RequestedItems<String>, RequestedItems<Uuid>) {
+    let mut names = RequestedItems::new();
+    let mut ids = RequestedItems::new();
     for name in request.topic_names {
         names.add(name);
     }

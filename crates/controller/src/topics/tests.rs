@@ -8,7 +8,7 @@ use ottla_wire::messages::delete_topics_request::DeleteTopicState;
 use ottla_wire::messages::*;
 use ottla_wire::{ErrorCode, Uuid};
 
-use crate::fixture::Lab;
+use crate::fixture::TestController;
 
 fn topic(name: &str, num_partitions: i32, replication_factor: i16) -> CreatableTopic {
     CreatableTopic {
@@ -39,7 +39,7 @@ fn assigned(name: &str, partitions: &[(i32, &[i32])]) -> CreatableTopic {
 }
 
 fn create(
-    lab: &mut Lab,
+    lab: &mut TestController,
     topics: Vec<CreatableTopic>,
 ) -> (Vec<MetadataRecord>, CreateTopicsResponse) {
     let (records, response) = lab.call(CreateTopicsRequest { topics, ..Default::default() }, 7);
@@ -167,7 +167,7 @@ fn refused_topics_have_kafkas_messages() {
             "A manual partition assignment was specified, but replication factor was not set to -1.",
         ),
     ];
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     lab.topic("ok.1", &[&[1]]);
     for (topic, code, message) in cases {
         let (records, response) = create(&mut lab, vec![topic]);
@@ -182,7 +182,7 @@ fn refused_topics_have_kafkas_messages() {
 
 #[test]
 fn created_topics_have_configuration_and_partitions() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     let wanted =
         CreatableTopic { num_partitions: 3, ..configured("t", "retention.ms", Some("77")) };
     let (records, response) = create(&mut lab, vec![wanted]);
@@ -216,7 +216,7 @@ fn created_topics_have_configuration_and_partitions() {
 
 #[test]
 fn invalid_and_repeated_topics_do_not_stop_the_others() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     let topics = vec![
         topic("a", 1, 1),
         topic("twice", 1, 1),
@@ -240,7 +240,7 @@ fn invalid_and_repeated_topics_do_not_stop_the_others() {
 
 #[test]
 fn validate_only_writes_no_records() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     let request = CreateTopicsRequest {
         topics: vec![topic("a", 2, 1)],
         validate_only: true,
@@ -253,7 +253,7 @@ fn validate_only_writes_no_records() {
 
 #[test]
 fn topics_named_twice_are_not_deleted() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     let ids: Vec<Uuid> = ["a", "b", "c", "d"].iter().map(|name| lab.topic(name, &[&[1]])).collect();
     lab.set_topic_config("a", "retention.ms", "5");
     let unknown = Uuid::from_halves(4, 4);
@@ -307,7 +307,7 @@ fn topics_named_twice_are_not_deleted() {
 
 #[test]
 fn partitions_can_only_be_added() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     lab.topic("ok.1", &[&[1], &[1], &[1]]);
     let excessive = "Excessively large number of additional partitions per request.";
     let cases: Vec<(&str, i32, Option<Vec<Vec<i32>>>, i16, Option<&str>)> = vec![
@@ -372,7 +372,7 @@ fn partitions_can_only_be_added() {
 
 #[test]
 fn requests_delete_ten_thousand_topics_at_most() {
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     for part in 0..3 {
         let named = |index: i32| topic(&format!("t{}", part * 3_334 + index), 1, 1);
         let topics = (0..3_334).map(named).collect();
@@ -391,7 +391,7 @@ fn requests_delete_ten_thousand_topics_at_most() {
 fn topics_without_a_count_take_num_partitions_of_the_request_limit() {
     let file = ottla_metadata::config::properties::parse("num.partitions=5001");
     let (server, _) = ottla_metadata::config::ServerConfig::new(file).expect("valid");
-    let mut lab = Lab::with_brokers(&[1]);
+    let mut lab = TestController::with_brokers(&[1]);
     lab.controller.settings.server = server;
     let (_, response) = create(&mut lab, vec![topic("a", -1, 1), topic("b", -1, 1)]);
     let message = response.topics[0].error_message.as_deref();

@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 
 use super::shard::GroupShard;
 use super::snapshot::GroupsSnapshot;
-use crate::runtime::PendingAnswer;
+use crate::runtime::PendingResponse;
 use crate::{CoordinatorLogConfig, CoordinatorRuntime, RuntimeParts};
 
 /// Group coordinators of this broker.
@@ -52,7 +52,7 @@ impl GroupCoordinators {
         &self,
         index: i32,
         ended: EndedTransaction,
-    ) -> Result<PendingAnswer<GroupShard>, ErrorCode> {
+    ) -> Result<PendingResponse<GroupShard>, ErrorCode> {
         let request = internal(Body::EndTransaction(ended));
         self.at(index)?.send(request, Verification::NotRequired)
     }

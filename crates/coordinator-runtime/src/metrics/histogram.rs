@@ -37,7 +37,7 @@ impl Histogram {
     }
 
     /// Adds `count` observations of zero.
-    pub fn add_nothing(&self, count: u64) {
+    pub fn add_zeros(&self, count: u64) {
         self.count.fetch_add(count, Ordering::Relaxed);
         self.buckets[0].fetch_add(count, Ordering::Relaxed);
     }
@@ -70,7 +70,7 @@ impl Histogram {
                 let part_us = (upper_us - lower_us) as f64 * wanted / within.max(1.0);
                 return Duration::from_micros(lower_us + part_us as u64);
             }
-            wanted = wanted - within;
+            wanted -= within;
             lower_us = upper_us;
         }
         Duration::from_micros(lower_us)

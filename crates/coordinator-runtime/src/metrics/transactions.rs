@@ -22,12 +22,12 @@ pub struct TransactionMetrics {
 }
 
 /// A guard that adds to a gauge until the guard is dropped.
-pub(crate) struct Waits<'a> {
+pub(crate) struct GaugeGuard<'a> {
     gauge: &'a AtomicU64,
     count: u64,
 }
 
-impl Drop for Waits<'_> {
+impl Drop for GaugeGuard<'_> {
     fn drop(&mut self) {
         self.gauge.fetch_sub(self.count, Ordering::Relaxed);
     }
@@ -41,12 +41,12 @@ impl TransactionMetrics {
     }
 
     /// Counts markers as waiting for a retry until the guard is dropped.
-    pub(crate) fn retry(&self, markers: usize) -> Waits<'_> {
+    pub(crate) fn retry(&self, markers: usize) -> GaugeGuard<'_> {
         waits(&self.retried, markers as u64)
     }
 
     /// Counts a transaction as unreported until the guard is dropped.
-    pub(crate) fn report(&self) -> Waits<'_> {
+    pub(crate) fn report(&self) -> GaugeGuard<'_> {
         waits(&self.unreported, 1)
     }
 
@@ -92,9 +92,9 @@ impl TransactionMetrics {
     }
 }
 
-fn waits(gauge: &AtomicU64, count: u64) -> Waits<'_> {
+fn waits(gauge: &AtomicU64, count: u64) -> GaugeGuard<'_> {
     gauge.fetch_add(count, Ordering::Relaxed);
-    Waits { gauge, count }
+    GaugeGuard { gauge, count }
 }
 
 #[cfg(test)]

@@ -65,15 +65,15 @@ pub struct MarkerWriter {
 }
 
 /// Topic and index of a partition.
-type Place<'a> = (&'a str, i32);
+type PartitionRef<'a> = (&'a str, i32);
 
 /// A pending write attempt or backoff for some of a transaction's markers.
 type Step<'a> = Pin<Box<dyn Future<Output = Progress<'a>> + Send + 'a>>;
 
 enum Progress<'a> {
-    Tried(Vec<(Place<'a>, Result<(), ErrorCode>)>),
+    Tried(Vec<(PartitionRef<'a>, Result<(), ErrorCode>)>),
     /// The backoff has elapsed.
-    Due(Vec<Place<'a>>),
+    Due(Vec<PartitionRef<'a>>),
 }
 
 impl MarkerWriter {
@@ -161,16 +161,16 @@ impl MarkerWriter {
         // lock.
         let mut job: Option<Job> = None;
         let topics = markers.partitions.iter();
-        let places =
+        let targets =
             topics.flat_map(|(topic, all)| all.iter().map(|index| (topic.as_str(), *index)));
         let mut steps: FuturesUnordered<Step<'_>> =
-            self.attempts(places.collect(), ended).into_iter().collect();
+            self.attempts(targets.collect(), ended).into_iter().collect();
         while is_wanted()
             && let Some(progress) = steps.next().await
         {
             let outcomes = match progress {
-                Progress::Due(places) => {
-                    steps.extend(self.attempts(places, ended));
+                Progress::Due(targets) => {
+                    steps.extend(self.attempts(targets, ended));
                     continue;
                 }
                 Progress::Tried(outcomes) => outcomes,
@@ -216,30 +216,34 @@ impl MarkerWriter {
         Some(done)
     }
 
-    async fn pause<'a>(&self, failed: Vec<Place<'a>>) -> Progress<'a> {
+    async fn pause<'a>(&self, failed: Vec<PartitionRef<'a>>) -> Progress<'a> {
         let _waits = self.metrics.retry(failed.len());
         tokio::time::sleep(RETRY_PAUSE).await;
         Progress::Due(failed)
     }
 
     /// Creates one write attempt per local partition and one per remote leader.
-    fn attempts<'a>(&'a self, places: Vec<Place<'a>>, ended: EndedTransaction) -> Vec<Step<'a>> {
+    fn attempts<'a>(
+        &'a self,
+        targets: Vec<PartitionRef<'a>>,
+        ended: EndedTransaction,
+    ) -> Vec<Step<'a>> {
         let mut steps: Vec<Step<'a>> = Vec::new();
-        let mut elsewhere = BTreeMap::<(i32, &'static str), Vec<Place<'a>>>::new();
-        for place @ (topic, index) in places {
-            match self.other_leader(place) {
+        let mut elsewhere = BTreeMap::<(i32, &'static str), Vec<PartitionRef<'a>>>::new();
+        for target @ (topic, index) in targets {
+            match self.other_leader(target) {
                 Some(leader) => {
                     let is_late = self.late.lock().contains(&(topic.to_owned(), index));
                     let connection = if is_late { LATE_MARKERS } else { MARKERS };
-                    elsewhere.entry((leader, connection)).or_default().push(place);
+                    elsewhere.entry((leader, connection)).or_default().push(target);
                 }
                 None => steps.push(Box::pin(async move {
-                    Progress::Tried(vec![(place, self.write(topic, index, ended).await)])
+                    Progress::Tried(vec![(target, self.write(topic, index, ended).await)])
                 })),
             }
         }
-        for (destination, places) in elsewhere {
-            steps.push(Box::pin(self.write_at(destination, places, ended)));
+        for (destination, targets) in elsewhere {
+            steps.push(Box::pin(self.write_at(destination, targets, ended)));
         }
         steps
     }
@@ -249,18 +253,18 @@ impl MarkerWriter {
     async fn write_at<'a>(
         &self,
         destination: (i32, &'static str),
-        places: Vec<Place<'a>>,
+        targets: Vec<PartitionRef<'a>>,
         ended: EndedTransaction,
     ) -> Progress<'a> {
         let mut published = self.published.subscribe();
-        let marker = |(topic, partition): &Place<'a>| TransactionMarker {
+        let marker = |(topic, partition): &PartitionRef<'a>| TransactionMarker {
             topic: (*topic).to_owned(),
             partition: *partition,
             ended,
         };
         let mut answered =
-            join_all(self.remote.send(destination, places.iter().map(marker).collect()));
-        while places.iter().any(|place| self.other_leader(*place) == Some(destination.0)) {
+            join_all(self.remote.send(destination, targets.iter().map(marker).collect()));
+        while targets.iter().any(|target| self.other_leader(*target) == Some(destination.0)) {
             tokio::select! {
                 biased;
                 answers = &mut answered => {
@@ -268,7 +272,7 @@ impl MarkerWriter {
                     let outcomes = answers.into_iter().map(|answer| {
                         answer.unwrap_or(Err(ErrorCode::NetworkException))
                     });
-                    let outcomes: Vec<_> = places.into_iter().zip(outcomes).collect();
+                    let outcomes: Vec<_> = targets.into_iter().zip(outcomes).collect();
                     self.note_late(&outcomes);
                     return Progress::Tried(outcomes);
                 }
@@ -276,31 +280,31 @@ impl MarkerWriter {
             }
         }
         let moved = Err(ErrorCode::NotLeaderOrFollower);
-        Progress::Tried(places.into_iter().map(|place| (place, moved)).collect())
+        Progress::Tried(targets.into_iter().map(|target| (target, moved)).collect())
     }
 
-    fn note_late(&self, outcomes: &[(Place<'_>, Result<(), ErrorCode>)]) {
+    fn note_late(&self, outcomes: &[(PartitionRef<'_>, Result<(), ErrorCode>)]) {
         let mut late = self.late.lock();
         for ((topic, index), outcome) in outcomes {
-            let place = ((*topic).to_owned(), *index);
+            let target = ((*topic).to_owned(), *index);
             match outcome {
                 Err(ErrorCode::RequestTimedOut) if self.other_leader((topic, *index)).is_some() => {
-                    late.insert(place)
+                    late.insert(target)
                 }
                 Err(ErrorCode::NetworkException) => false,
-                _ => late.remove(&place),
+                _ => late.remove(&target),
             };
         }
     }
 
     /// Returns a partition's leader if it is another broker.
-    fn other_leader(&self, place: Place<'_>) -> Option<i32> {
+    fn other_leader(&self, target: PartitionRef<'_>) -> Option<i32> {
         self.partitions.broker_connections()?;
         let own = self.partitions.broker_id();
-        self.leader(place).filter(|leader| *leader >= 0 && *leader != own)
+        self.leader(target).filter(|leader| *leader >= 0 && *leader != own)
     }
 
-    fn leader(&self, (topic, index): Place<'_>) -> Option<i32> {
+    fn leader(&self, (topic, index): PartitionRef<'_>) -> Option<i32> {
         Some(self.image.load().topics.by_name(topic)?.partition(index)?.leader)
     }
 

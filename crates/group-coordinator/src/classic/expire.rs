@@ -38,11 +38,13 @@ impl GroupCoordinator {
             }
         }
         if draft.group.members.len() > self.config().members_max() {
-            draft.note(CauseKind::GroupTooLarge.alone("group.max.size is lower than before"));
+            draft.note(
+                CauseKind::GroupTooLarge.without_member("group.max.size is lower than before"),
+            );
             draft.prepare_rebalance();
         } else if draft.group.state == State::PreparingRebalance {
             let reason = "the coordinator changed before the group had rebalanced";
-            draft.note(CauseKind::Downgraded.alone(reason));
+            draft.note(CauseKind::Downgraded.without_member(reason));
             draft.prepare_rebalance();
         }
         draft.into_decision()

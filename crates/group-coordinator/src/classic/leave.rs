@@ -35,7 +35,7 @@ impl GroupCoordinator {
             Some(Group::Classic(group)) => self.leave_classic_group(group, &members, now),
             Some(Group::Consumer(group)) => self.leave_as_classic(group, &members, now),
         };
-        decision.and_answer(token, leave_answer(caller, &members, &results))
+        decision.and_answer(token, leave_response(caller, &members, &results))
     }
 
     /// Removes members. Results are in the order of `members`.
@@ -72,7 +72,7 @@ pub(crate) fn leave_refused(error: ErrorCode) -> Response {
 }
 
 /// Builds a response with a result for each member.
-fn leave_answer(
+fn leave_response(
     caller: &Caller,
     members: &[MemberIdentity],
     results: &[Result<(), ErrorCode>],

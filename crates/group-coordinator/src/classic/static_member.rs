@@ -17,7 +17,7 @@ impl Draft<'_> {
     /// the members would now select a different protocol.
     pub(super) fn replace_static_member(&mut self, join: &Join, old_id: &str, new_id: String) {
         let former_leader = self.group.leader.clone();
-        self.succeed(join, old_id, new_id.clone());
+        self.swap_static_member(join, old_id, new_id.clone());
         let is_silent = self.group.state == State::Stable
             && self.group.choose_protocol() == self.group.protocol;
         if !is_silent {
@@ -35,7 +35,7 @@ impl Draft<'_> {
         }
     }
 
-    fn succeed(&mut self, join: &Join, old_id: &str, new_id: String) {
+    fn swap_static_member(&mut self, join: &Join, old_id: &str, new_id: String) {
         let Some(old) = self.group.take(old_id) else { return };
         self.fence(&old);
         let session_deadline = Some(self.after(old.session_timeout_ms));

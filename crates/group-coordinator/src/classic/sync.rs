@@ -77,8 +77,8 @@ pub(crate) fn validate_sync(caller: &Caller, request: &SyncGroupRequest) -> Resu
     if request.group_id.is_empty() { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
 }
 
-fn differ(said: &Option<String>, known: &Option<String>) -> bool {
-    said.is_some() && known.is_some() && said != known
+fn differ(requested: &Option<String>, known: &Option<String>) -> bool {
+    requested.is_some() && known.is_some() && requested != known
 }
 
 impl Draft<'_> {

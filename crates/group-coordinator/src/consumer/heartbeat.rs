@@ -166,7 +166,7 @@ impl Draft<'_> {
         let has_new_assignor = self.assignor() != assignor_before;
         if has_new_assignor && !subscription.bumps_epoch {
             let reason = "most members now prefer a different assignor";
-            self.causes.push(CauseKind::AssignorChanged.alone(reason));
+            self.causes.push(CauseKind::AssignorChanged.without_member(reason));
         }
         let bumps_epoch = subscription.bumps_epoch || has_new_assignor;
         if bumps_epoch || self.is_metadata_stale() {
@@ -286,9 +286,9 @@ fn update(member: &mut Member, caller: &Caller, request: &ConsumerGroupHeartbeat
 fn check_epoch(member: &Member, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
     let received = request.member_epoch;
     let known = member.epoch;
-    let is_lost_answer = received == member.previous_epoch
+    let is_lost_response = received == member.previous_epoch
         && request.topic_partitions.as_ref().is_some_and(|claimed| is_within(claimed, member));
-    if received == 0 || received == known || received < known && is_lost_answer {
+    if received == 0 || received == known || received < known && is_lost_response {
         return Ok(());
     }
     let order = if received > known { "greater" } else { "smaller" };

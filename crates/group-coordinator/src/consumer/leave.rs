@@ -47,7 +47,7 @@ impl GroupCoordinator {
         };
         let response = Response::ConsumerGroupHeartbeat(response);
         if request.instance_id.is_some() && request.member_epoch == LEAVE_STATIC {
-            draft.leave_for_a_while(&member);
+            draft.leave_temporarily(&member);
             return Ok(draft.into_decision().and_answer(token, response));
         }
         draft.note_member(CauseKind::MemberLeft, &member, "");
@@ -78,7 +78,7 @@ impl<'a> Draft<'a> {
 
     /// Marks a static member as having left temporarily. Until its session expires, its partitions
     /// are reserved for the next member with the same instance ID.
-    fn leave_for_a_while(&mut self, member: &Member) {
+    fn leave_temporarily(&mut self, member: &Member) {
         let assigned = member.assigned.iter().map(|(topic, partitions)| {
             (*topic, partitions.keys().map(|partition| (*partition, 0)).collect())
         });

@@ -119,7 +119,7 @@ impl Draft<'_> {
         let hash = self.metadata.hash_of(&self.group.subscribed_topics());
         if have_changed || hash != self.group.metadata_hash {
             let reason = "regular expressions now match different topics";
-            self.causes.push(CauseKind::TopicsChanged.alone(reason));
+            self.causes.push(CauseKind::TopicsChanged.without_member(reason));
             self.write_epoch(self.group.epoch.saturating_add(1), hash);
             self.group.soft.compared = Some((self.metadata.version(), self.group.epoch));
         }

@@ -31,7 +31,7 @@ impl Draft<'_> {
         let hash = self.metadata.hash_of(&self.group.subscribed_topics());
         if !must && hash != self.group.metadata_hash {
             let reason = "topics were created or deleted, or partitions were added";
-            self.causes.push(CauseKind::TopicsChanged.alone(reason));
+            self.causes.push(CauseKind::TopicsChanged.without_member(reason));
         }
         if must || hash != self.group.metadata_hash {
             self.write_epoch(self.group.epoch.saturating_add(1), hash);

@@ -69,7 +69,7 @@ impl CauseKind {
     }
 
     /// Creates a cause that is not attributed to a member.
-    pub(crate) fn alone(self, reason: &str) -> Cause {
+    pub(crate) fn without_member(self, reason: &str) -> Cause {
         self.by(("", "", ""), reason)
     }
 
@@ -239,9 +239,9 @@ mod tests {
     #[test]
     fn causes_belong_to_the_current_or_the_next_rebalance() {
         let mut history = History::default();
-        history.add(Event::Caused(CauseKind::TopicsChanged.alone("t")));
+        history.add(Event::Caused(CauseKind::TopicsChanged.without_member("t")));
         history.add(began(10, 1));
-        history.add(Event::Caused(CauseKind::MemberJoined.alone("")));
+        history.add(Event::Caused(CauseKind::MemberJoined.without_member("")));
         assert_eq!(summary(&history), [(10, -1, -1, false, 3, 3)]);
         history.add(Event::Ended { at: 15, generation: 4, members: 2 });
         // A completed rebalance does not change.

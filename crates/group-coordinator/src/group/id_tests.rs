@@ -353,7 +353,7 @@ fn consumer_group_beside_a_share_group_keeps_working() {
 
 /// A shadowed streams group's members are gone and must not reappear.
 #[test]
-fn streams_group_behind_a_consumer_group_goes_with_it() {
+fn shadowed_streams_group_is_deleted_with_the_consumer_group() {
     let (mut consumers, _) = Harness::stable(1);
     let log = std::mem::take(&mut consumers.log);
     let streams = streams_member().into_iter().chain([streams_group(3)]);

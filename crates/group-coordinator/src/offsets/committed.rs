@@ -108,7 +108,7 @@ impl Offsets {
         }
         for (partition, mut offset) in commits {
             match partitions.entry(partition) {
-                Entry::Vacant(place) => drop(place.insert(offset)),
+                Entry::Vacant(slot) => drop(slot.insert(offset)),
                 Entry::Occupied(mut known) => {
                     offset.follow(known.get_mut());
                     known.insert(offset);
@@ -130,8 +130,8 @@ impl Offsets {
     /// Ends a transaction. On commit, its offsets take effect unless newer offsets have been
     /// written since. On abort, they are discarded.
     pub(crate) fn end_transaction(&mut self, producer_id: i64, is_commit: bool) {
-        for (place, pending) in self.pending.end(producer_id) {
-            let (group_id, topic, partition) = &place;
+        for (slot, pending) in self.pending.end(producer_id) {
+            let (group_id, topic, partition) = &slot;
             let current = self.get(group_id, topic, *partition);
             if is_commit
                 && current.is_none_or(|current| current.record_offset < pending.record_offset)

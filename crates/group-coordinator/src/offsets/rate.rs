@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn rate_begins_anew_after_a_reset_or_a_pause() {
+    fn rate_restarts_after_a_reset_or_a_pause() {
         assert_eq!(rates(&[(0, 1_000), (5_000, 10), (10_000, 60)]), [0, 10]);
         assert_eq!(rates(&[(0, 0), (3_600_000, 1_000), (3_605_000, 1_050)]), [0, 10]);
         assert_eq!(rates(&[(5_000, 0), (0, 10)]), [0]);

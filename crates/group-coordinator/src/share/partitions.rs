@@ -146,9 +146,9 @@ impl Draft<'_> {
         };
         let retry_ms = Millis::from(self.config.share.initialize_retry_interval_ms);
         let attempt = self.group.soft.attempts.get(&topic);
-        let is_on_its_way = attempt.is_some_and(|at| self.now.saturating_sub(*at) < retry_ms);
+        let is_in_flight = attempt.is_some_and(|at| self.now.saturating_sub(*at) < retry_ms);
         let missing = (0..self.metadata.partition_count(topic)).filter(|partition| {
-            !(has(initialized, *partition) || is_on_its_way && has(initializing, *partition))
+            !(has(initialized, *partition) || is_in_flight && has(initializing, *partition))
         });
         // Partitions added to a topic that the group already consumes start at offset 0, because
         // records may have been written before the group discovered them.

@@ -118,12 +118,12 @@ impl ClassicGroupRun {
     /// Returns the group's incarnation number. An empty group with no offsets is deleted and can
     /// then be recreated.
     pub(super) fn life(&mut self) -> usize {
-        self.account.read_on(&self.harness.log, self.harness.crashes);
+        self.account.read_new_records(&self.harness.log, self.harness.crashes);
         self.account.lives
     }
 
     pub(super) fn check_offsets(&mut self) {
-        self.account.read_on(&self.harness.log, self.harness.crashes);
+        self.account.read_new_records(&self.harness.log, self.harness.crashes);
         self.account.check(&self.acknowledged, self.harness.machine());
     }
 }

@@ -194,11 +194,11 @@ pub(super) struct Account {
 
 impl Account {
     /// Reads new records. A change in `crashes` means that the log may have been truncated.
-    pub(super) fn read_on(&mut self, log: &[Record], crashes: usize) {
+    pub(super) fn read_new_records(&mut self, log: &[Record], crashes: usize) {
         if self.crashes != crashes {
             *self = Self { crashes, ..Self::default() };
         }
-        log[self.read..].iter().for_each(|record| self.take_in(record));
+        log[self.read..].iter().for_each(|record| self.apply_record(record));
     }
 
     /// Checks that no offset was lost and that the coordinator's offsets match the log.
@@ -213,17 +213,17 @@ impl Account {
         assert_eq!(known, said.collect::<Vec<_>>(), "the coordinator's offsets match the log");
     }
 
-    fn take_in(&mut self, record: &Record) {
-        let place = self.read;
+    fn apply_record(&mut self, record: &Record) {
+        let log_position = self.read;
         self.read += 1;
         match record {
             Record::GroupMetadata { value: None, .. } => self.lives += 1,
             Record::OffsetCommit { key, value: Some(value) } => {
-                self.commit(key.partition, (place, value.offset));
+                self.commit(key.partition, (log_position, value.offset));
             }
             Record::TransactionalOffset { producer, key, value: Some(value) } => {
                 let written = self.pending.entry(producer.producer_id).or_default();
-                written.insert(key.partition, (place, value.offset));
+                written.insert(key.partition, (log_position, value.offset));
             }
             Record::EndTransaction(ended) => {
                 let written = self.pending.remove(&ended.producer.producer_id).unwrap_or_default();

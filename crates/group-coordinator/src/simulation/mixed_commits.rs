@@ -149,7 +149,7 @@ impl MixedGroup {
 
     pub(super) fn check_offsets(&self) {
         let mut account = Account::default();
-        account.read_on(&self.harness.log, 0);
+        account.read_new_records(&self.harness.log, 0);
         account.check(&self.acknowledged, self.harness.machine());
         let pending = self.harness.machine().offsets().pending().of_group(GROUP).next();
         assert_eq!(pending, None, "every transaction has ended");

@@ -18,14 +18,14 @@ use crate::{GroupCoordinator, Record};
 /// Checks that a coordinator loaded from the log has the same state as the running coordinator,
 /// apart from pending requests.
 pub(super) fn check_reload(harness: &mut Harness) {
-    let (living, loaded) = harness.beside_loaded();
-    let is_on_its_way = |group: &Group| {
+    let (running, loaded) = harness.running_and_replayed();
+    let is_rebalancing = |group: &Group| {
         matches!(group.state().name(), "PreparingRebalance" | "CompletingRebalance")
     };
-    if !living.groups().any(is_on_its_way) {
-        assert_eq!(hard_state(loaded), hard_state(living), "a reload changes nothing");
+    if !running.groups().any(is_rebalancing) {
+        assert_eq!(hard_state(loaded), hard_state(running), "a reload changes nothing");
     }
-    assert_eq!(loaded.offsets(), living.offsets(), "a reload changes no offset");
+    assert_eq!(loaded.offsets(), running.offsets(), "a reload changes no offset");
 }
 
 /// Loads a log that was compacted up to a random offset. The offset is seeded from the log length,
@@ -36,7 +36,7 @@ pub(super) fn check_cleaned(harness: &mut Harness) {
     let left = clean(&harness.log, end, dice.one_in(2));
     let mut runner = Runner::new(harness.subject.start(), 1);
     runner.replay_all(left.iter().map(|offset| (*offset as i64, &harness.log[*offset])));
-    let (_, whole) = harness.beside_loaded();
+    let (_, whole) = harness.running_and_replayed();
     assert_eq!(groups(runner.machine()), groups(whole), "cleaned up to {end}");
     assert_eq!(offsets(runner.machine()), offsets(whole), "cleaned up to {end}");
     let pending = runner.machine().offsets().pending();
@@ -50,15 +50,15 @@ fn clean(log: &[Record], end: usize, is_late: bool) -> Vec<usize> {
     let mut aborted = BTreeSet::new();
     // Records that each marker has committed.
     let mut committed: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-    for (place, record) in log.iter().enumerate() {
+    for (position, record) in log.iter().enumerate() {
         match record {
             Record::TransactionalOffset { producer, .. } => {
-                open.entry(producer.producer_id).or_default().push(place);
+                open.entry(producer.producer_id).or_default().push(position);
             }
             Record::EndTransaction(ended) => {
                 let written = open.remove(&ended.producer.producer_id).unwrap_or_default();
                 if ended.is_commit {
-                    drop(committed.insert(place, written))
+                    drop(committed.insert(position, written))
                 } else {
                     aborted.extend(written)
                 }
@@ -66,24 +66,24 @@ fn clean(log: &[Record], end: usize, is_late: bool) -> Vec<usize> {
             _ => {}
         }
     }
-    let end = open.values().flatten().fold(end, |end, place| end.min(*place));
+    let end = open.values().flatten().fold(end, |end, position| end.min(*position));
     let mut last: BTreeMap<Bytes, usize> = BTreeMap::new();
-    for (place, record) in log[..end].iter().enumerate() {
-        if !aborted.contains(&place) && !matches!(record, Record::EndTransaction(_)) {
-            last.insert(record.encode().expect("records encode").0, place);
+    for (position, record) in log[..end].iter().enumerate() {
+        if !aborted.contains(&position) && !matches!(record, Record::EndTransaction(_)) {
+            last.insert(record.encode().expect("records encode").0, position);
         }
     }
-    let is_kept = |place: &usize| !(is_late && log[*place].is_tombstone());
+    let is_kept = |position: &usize| !(is_late && log[*position].is_tombstone());
     let kept: BTreeSet<usize> = last.into_values().filter(is_kept).collect();
-    let is_empty = |place: &usize| {
-        let written = committed.get(place).into_iter().flatten();
-        is_late && !written.clone().any(|place| kept.contains(place))
+    let is_empty = |position: &usize| {
+        let written = committed.get(position).into_iter().flatten();
+        is_late && !written.clone().any(|position| kept.contains(position))
     };
     let markers: BTreeSet<usize> = (0..end)
-        .filter(|place| matches!(log[*place], Record::EndTransaction(_)))
-        .filter(|place| !is_empty(place))
+        .filter(|position| matches!(log[*position], Record::EndTransaction(_)))
+        .filter(|position| !is_empty(position))
         .collect();
-    let is_left = |place: &usize| kept.contains(place) || markers.contains(place);
+    let is_left = |position: &usize| kept.contains(position) || markers.contains(position);
     (0..end).filter(is_left).chain(end..log.len()).collect()
 }
 

@@ -64,7 +64,7 @@ impl<'a> Draft<'a> {
 
     /// Records a rebalance cause that is not attributed to a member.
     pub(super) fn note(&mut self, kind: CauseKind, reason: &str) {
-        self.causes.push(kind.alone(reason));
+        self.causes.push(kind.without_member(reason));
     }
 
     /// Returns the events for the rebalance history. A rebalance lasts from a group epoch bump

@@ -121,8 +121,9 @@ impl Draft<'_> {
         if request.shutdown_application {
             self.group.soft.shutdown_by.get_or_insert_with(|| member.id.clone());
         }
-        let is_behind = reported.as_ref().is_some_and(|tasks| !tasks.equals(&reconciled.assigned));
-        let needs_tasks = joins || is_behind || member.assigned != reconciled.assigned;
+        let is_out_of_sync =
+            reported.as_ref().is_some_and(|tasks| !tasks.equals(&reconciled.assigned));
+        let needs_tasks = joins || is_out_of_sync || member.assigned != reconciled.assigned;
         let partitions = self.endpoints(&member, &reconciled, request.endpoint_information_epoch);
         if is_new {
             // Kafka does not count the first change either.

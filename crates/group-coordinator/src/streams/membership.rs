@@ -139,9 +139,9 @@ impl Draft<'_> {
 /// response with the new epoch.
 fn check_epoch(member: &Member, received: i32, reported: Option<&Tasks>) -> Result<(), Refusal> {
     let known = member.epoch;
-    let is_lost_answer = received == member.previous_epoch
+    let is_lost_response = received == member.previous_epoch
         && reported.is_some_and(|tasks| tasks.is_within(&member.assigned));
-    if received == known || received < known && is_lost_answer {
+    if received == known || received < known && is_lost_response {
         return Ok(());
     }
     let order = if received > known { "greater" } else { "smaller" };

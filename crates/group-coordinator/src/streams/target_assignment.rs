@@ -53,12 +53,12 @@ impl Draft<'_> {
     fn assign(&self) -> BTreeMap<String, Tasks> {
         let configured = self.group.soft.configured.as_deref();
         match configured.filter(|configured| configured.is_ready()) {
-            Some(configured) => self.share_out(configured),
+            Some(configured) => self.run_assignor(configured),
             None => self.group.members.keys().map(|id| (id.clone(), Tasks::default())).collect(),
         }
     }
 
-    fn share_out(&self, configured: &Configured) -> BTreeMap<String, Tasks> {
+    fn run_assignor(&self, configured: &Configured) -> BTreeMap<String, Tasks> {
         let no_offsets = TaskOffsets::default();
         let members = self.group.members.values().map(|member| {
             let offsets = self.group.soft.task_offsets.get(&member.id);

@@ -276,12 +276,14 @@ fn named<'t>(text: &'t str, names: &[&str]) -> Option<(i64, &'t str)> {
 /// Parses `Z`, `UTC`, `+01`, `+0130`, `+01:30`, `GMT+1` or a name such as `Europe/Berlin`. Returns
 /// the zone and the remaining input, or `None` if there is no zone.
 pub fn read_zone(text: &str) -> Option<(Zone<'_>, &str)> {
-    let behind = text.strip_prefix("UTC").or_else(|| text.strip_prefix("GMT"));
-    if let Some((offset_ms, rest)) = read_offset(behind.unwrap_or(text), behind.is_some()) {
+    let after_prefix = text.strip_prefix("UTC").or_else(|| text.strip_prefix("GMT"));
+    if let Some((offset_ms, rest)) =
+        read_offset(after_prefix.unwrap_or(text), after_prefix.is_some())
+    {
         return Some((Zone::Offset(offset_ms), rest));
     }
     let is_end = |rest: &&str| !rest.starts_with(|next: char| next.is_ascii_alphanumeric());
-    if let Some(rest) = behind.or_else(|| text.strip_prefix(['Z', 'z'])).filter(is_end) {
+    if let Some(rest) = after_prefix.or_else(|| text.strip_prefix(['Z', 'z'])).filter(is_end) {
         return Some((Zone::Offset(0), rest));
     }
     let is_part = |next: char| next.is_ascii_alphanumeric() || "+-:/_".contains(next);

@@ -29,13 +29,13 @@ impl<'t> Reader<'t> {
     /// Parses one value and rejects trailing text.
     pub fn only(mut self) -> Result<Json, String> {
         let value = self.value()?;
-        self.skip_blanks();
+        self.skip_whitespace();
         if self.at == self.text.len() { Ok(value) } else { Err(self.unexpected()) }
     }
 
     /// Reads the next value.
     pub fn value(&mut self) -> Result<Json, String> {
-        self.skip_blanks();
+        self.skip_whitespace();
         match self.text.get(self.at) {
             Some(b'"') => self.string().map(Json::String),
             Some(b'-' | b'0'..=b'9') => self.number(),
@@ -62,7 +62,7 @@ impl<'t> Reader<'t> {
         }
     }
 
-    fn skip_blanks(&mut self) {
+    fn skip_whitespace(&mut self) {
         while matches!(self.text.get(self.at), Some(b' ' | b'\n' | b'\r' | b'\t')) {
             self.at += 1;
         }
@@ -76,7 +76,7 @@ impl<'t> Reader<'t> {
     }
 
     fn expect(&mut self, byte: u8) -> Result<(), String> {
-        self.skip_blanks();
+        self.skip_whitespace();
         if self.takes(byte) { Ok(()) } else { Err(self.unexpected()) }
     }
 
@@ -92,14 +92,14 @@ impl<'t> Reader<'t> {
             return Err("the JSON is nested too deeply".to_owned());
         }
         let mut items = Vec::new();
-        self.skip_blanks();
+        self.skip_whitespace();
         while !self.takes(end) {
             if !items.is_empty() {
                 self.expect(b',')?;
-                self.skip_blanks();
+                self.skip_whitespace();
             }
             items.push(read(self)?);
-            self.skip_blanks();
+            self.skip_whitespace();
         }
         self.depth -= 1;
         Ok(items)
@@ -180,7 +180,7 @@ impl<'t> Reader<'t> {
     /// encodes it in UTF-8.
     fn unicode(&mut self) -> Result<char, String> {
         let first = self.unit()?;
-        let behind = self.at;
+        let after_first = self.at;
         if (0xd800..0xdc00).contains(&first) && self.takes(b'\\') && self.takes(b'u') {
             self.at -= 1;
             if let second @ 0xdc00..0xe000 = self.unit()? {
@@ -188,7 +188,7 @@ impl<'t> Reader<'t> {
                 return Ok(char::from_u32(number).unwrap_or('?'));
             }
         }
-        self.at = behind;
+        self.at = after_first;
         Ok(char::from_u32(first).unwrap_or('?'))
     }
 
@@ -213,7 +213,7 @@ fn utf8(text: &[u8]) -> Result<&str, String> {
 fn without_repeated(members: Vec<(String, Json)>) -> Vec<(String, Json)> {
     let is_repeated = if members.len() <= COMPARED_MAX {
         let mut names = members.iter().map(|(name, _)| name).enumerate();
-        names.any(|(place, name)| members[..place].iter().any(|(other, _)| other == name))
+        names.any(|(index, name)| members[..index].iter().any(|(other, _)| other == name))
     } else {
         let mut names = HashSet::with_capacity(members.len());
         !members.iter().all(|(name, _)| names.insert(name))

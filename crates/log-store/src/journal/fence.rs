@@ -33,7 +33,7 @@ const AHEAD_MAX: u64 = 1 << 12;
 /// State for reading other brokers' journals. Concurrent failovers share fences and cached indexes
 /// until the last of them completes.
 #[derive(Debug, Default)]
-pub(crate) struct Takers {
+pub(crate) struct FailoverState {
     /// Ticket and rank of each new leader.
     waiting: BTreeMap<PartitionKey, (u64, Rank)>,
     journals: BTreeMap<JournalId, Arc<tokio::sync::Mutex<Fenced>>>,
@@ -49,7 +49,7 @@ struct Fenced {
     fronts: Fronts,
 }
 
-impl Takers {
+impl FailoverState {
     pub(crate) fn expect(&mut self, key: PartitionKey, ticket: u64, rank: Rank) {
         let known = self.waiting.entry(key).or_insert((ticket, rank));
         *known = (ticket, rank).max(*known);
@@ -76,19 +76,21 @@ impl LogStore {
         manifest: &Manifest,
     ) -> Result<Tail> {
         let Some(claim) = &manifest.claim else { return Ok(Tail::default()) };
-        let shared = Arc::clone(self.takers.lock().journals.entry(claim.journal).or_default());
+        let shared =
+            Arc::clone(self.failover_state.lock().journals.entry(claim.journal).or_default());
         let mut fenced = shared.lock().await;
         let number = match &fenced.fence {
             Some((number, named)) if *number >= claim.first && named.contains(&ticket) => *number,
             _ => {
-                let waiting = self.takers.lock().waiting.clone();
+                let waiting = self.failover_state.lock().waiting.clone();
                 let named: Vec<u64> = waiting.values().map(|(ticket, _)| *ticket).collect();
                 if !named.contains(&ticket) {
                     return Err(Error::Over);
                 }
                 let ranks = waiting.into_iter().map(|(key, (_, rank))| (key, rank)).collect();
                 let index = Index { time_ms: self.now_ms(), entries: Vec::new(), fenced: ranks };
-                let number = self.place(claim.journal, claim.first, index.encode().into()).await?;
+                let number =
+                    self.write_fence(claim.journal, claim.first, index.encode().into()).await?;
                 fenced.start = self.list_journal(&claim.journal.starts()).await?.start();
                 if fenced.start > number {
                     return Err(Error::Contended);
@@ -102,7 +104,7 @@ impl LogStore {
 
     /// Writes a fence at the first free sequence number at or after `first`, and returns that
     /// number.
-    async fn place(&self, id: JournalId, first: u64, fence: Bytes) -> Result<u64> {
+    async fn write_fence(&self, id: JournalId, first: u64, fence: Bytes) -> Result<u64> {
         let start = self.list_journal(&id.starts()).await?.start();
         let listing = self.list_journal_from(id, start.max(first)).await?;
         let mut free = self.written_end(id, &listing).await?.max(first);

@@ -53,7 +53,7 @@ impl LogStore {
 
     /// Advances a journal's start marker and then deletes the listed objects below it. Returns how
     /// many were deleted.
-    pub(crate) async fn cut_journal(
+    pub(crate) async fn trim_journal(
         &self,
         id: JournalId,
         listing: &Listing,

@@ -72,7 +72,7 @@ pub(super) struct Pin {
 
 /// A partition's position in the journal at the start of a snapshot.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seat {
+pub(crate) struct Membership {
     /// The first sequence number to claim.
     pub(crate) first: u64,
     /// True if nothing is uploaded for the partition until the snapshot is committed.
@@ -113,7 +113,7 @@ impl<L> Members<L> {
         ticket: u64,
         rank: Rank,
         log: &Arc<L>,
-    ) -> Result<Seat> {
+    ) -> Result<Membership> {
         let before = self.by_key.get(&key);
         if before.is_none_or(|it| it.ticket < ticket || (it.ticket == ticket && it.log.is_none())) {
             let member = Member {
@@ -131,7 +131,7 @@ impl<L> Members<L> {
         let first = self.next;
         let member = self.unfenced(key, ticket)?;
         let is_waiting = member.phase != Phase::Active;
-        Ok(Seat { first, is_waiting, pins_objects: member.pin.is_some() })
+        Ok(Membership { first, is_waiting, pins_objects: member.pin.is_some() })
     }
 
     /// Records a committed manifest that claims the journal starting at `first`.
@@ -247,7 +247,7 @@ impl<L> Members<L> {
 
     /// Requires every member to prove its leadership by committing a new manifest, because the
     /// writer may have missed a fence.
-    pub(super) fn doubt_all(&mut self) {
+    pub(super) fn require_new_claims(&mut self) {
         for member in self.by_key.values_mut().filter(|member| member.live_log().is_some()) {
             member.phase = Phase::Waiting { since: self.next };
         }

@@ -32,6 +32,6 @@ mod reading;
 mod trim;
 mod upload;
 
-pub(crate) use fence::Takers;
+pub(crate) use fence::FailoverState;
 pub(crate) use listing::Listing;
 pub use upload::{Journal, Uploaded};

@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::{BufMut, Bytes};
 use ottla_wire::codec::Reader;
 
-use crate::format::{Flaw, body, frame, list, put_list};
+use crate::format::{FormatError, body, frame, list, put_list};
 use crate::keys::PartitionKey;
 use crate::snapshot::Rank;
 
@@ -63,7 +63,7 @@ impl Index {
     }
 
     /// Reads the index at the front of `bytes`.
-    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, Flaw> {
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, FormatError> {
         let body = body(MAGIC, bytes)?;
         let reader = &mut Reader::new(&body);
         Ok(Self {
@@ -85,8 +85,9 @@ impl Index {
 }
 
 /// Reads a position. Limiting it to `i64::MAX` ensures that adding a length cannot overflow.
-fn position(reader: &mut Reader<'_>) -> Result<u64, Flaw> {
-    u64::try_from(reader.i64()?).map_err(|_| Flaw::Damaged("a position is negative".to_owned()))
+fn position(reader: &mut Reader<'_>) -> Result<u64, FormatError> {
+    u64::try_from(reader.i64()?)
+        .map_err(|_| FormatError::Damaged("a position is negative".to_owned()))
 }
 
 fn put_partition(out: &mut Vec<u8>, partition: PartitionKey) {
@@ -94,6 +95,6 @@ fn put_partition(out: &mut Vec<u8>, partition: PartitionKey) {
     out.put_i32(partition.index);
 }
 
-fn partition(reader: &mut Reader<'_>) -> Result<PartitionKey, Flaw> {
+fn partition(reader: &mut Reader<'_>) -> Result<PartitionKey, FormatError> {
     Ok(PartitionKey { topic_id: reader.uuid()?, index: reader.i32()? })
 }

@@ -17,7 +17,7 @@ use ottla_remote_log::PartitionId;
 use super::Listing;
 use super::object::Index;
 use crate::error::{Error, Result};
-use crate::format::{Flaw, frame_bytes};
+use crate::format::{FormatError, frame_bytes};
 use crate::keys::{JournalId, PartitionKey};
 use crate::rebuild::{Source, Tail};
 use crate::snapshot::{Claim, Manifest};
@@ -31,12 +31,12 @@ const CACHED_BYTES_MAX: usize = 64 << 20;
 /// cached.
 const CACHED_JOURNALS_MAX: usize = 4;
 
-const WAY_OUT: &str = "it may hold acknowledged records: put it back, or replace it with an empty object to continue without them";
+const LOST_OBJECT_HINT: &str = "it may hold acknowledged records: put it back, or replace it with an empty object to continue without them";
 
 /// The first bytes of an object.
 #[derive(Debug)]
 pub(super) struct Front {
-    pub(super) index: std::result::Result<Index, Flaw>,
+    pub(super) index: std::result::Result<Index, FormatError>,
     index_bytes: u64,
     /// The batch data that was read along with the index.
     batches: Bytes,
@@ -79,16 +79,16 @@ impl LogStore {
     /// error here, so that a restore can keep the other records; see
     /// [`LogStore::missing_journal_object`].
     pub(crate) async fn listed_tail(&self, key: PartitionKey, manifest: &Manifest) -> Result<Tail> {
-        self.takers.lock().rebuilds.missing.remove(&key);
+        self.failover_state.lock().rebuilds.missing.remove(&key);
         let Some(claim) = &manifest.claim else { return Ok(Tail::default()) };
-        let shared = self.takers.lock().rebuilds.journal(claim.journal);
+        let shared = self.failover_state.lock().rebuilds.journal(claim.journal);
         let mut listed = shared.lock().await;
         let listing = self.list_journal_from(claim.journal, listed.end).await?;
         listed.end = listed.end.max(self.written_end(claim.journal, &listing).await?);
         let numbers = listing.start()..listed.end;
         let (tail, missing) =
             self.read_tail(key, manifest, claim, numbers, &mut listed.fronts).await?;
-        self.takers.lock().rebuilds.missing.extend(missing.map(|object| (key, object)));
+        self.failover_state.lock().rebuilds.missing.extend(missing.map(|object| (key, object)));
         Ok(tail)
     }
 
@@ -96,8 +96,8 @@ impl LogStore {
     /// not find and that may have held records after the end of the rebuilt log.
     #[must_use]
     pub fn missing_journal_object(&self, partition: &PartitionId) -> Option<String> {
-        let takers = self.takers.lock();
-        let object = takers.rebuilds.missing.get(&PartitionKey::of(partition))?;
+        let failover_state = self.failover_state.lock();
+        let object = failover_state.rebuilds.missing.get(&PartitionKey::of(partition))?;
         Some(self.parts.store.url(object))
     }
 
@@ -127,7 +127,7 @@ impl LogStore {
         match self.read_tail(key, manifest, claim, numbers, fronts).await? {
             (tail, None) => Ok(tail),
             (_, Some(object)) => {
-                Err(self.unreadable(&object, format!("it does not exist; {WAY_OUT}")))
+                Err(self.unreadable(&object, format!("it does not exist; {LOST_OBJECT_HINT}")))
             }
         }
     }
@@ -183,10 +183,10 @@ impl LogStore {
             }
         }
         if let Some((number, mut flaw)) = doubt {
-            if let Flaw::Damaged(detail) = &mut flaw {
-                *detail = format!("{detail}; {WAY_OUT}");
+            if let FormatError::Damaged(detail) = &mut flaw {
+                *detail = format!("{detail}; {LOST_OBJECT_HINT}");
             }
-            return Err(self.flawed(&id.object(number), flaw));
+            return Err(self.format_error(&id.object(number), flaw));
         }
         // The start marker advances before objects are trimmed, so a missing object at or after it
         // was lost.

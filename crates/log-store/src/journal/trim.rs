@@ -19,7 +19,7 @@ use crate::snapshot::{Claim, Manifest, PieceWriter};
 /// Number of journal bytes that a partition may pin before it is asked for a snapshot.
 const PINNED_BYTES_MAX: u64 = 1 << 30;
 /// Number of trims to wait for a new leader before moving a partition's records out of the journal.
-const PATIENT_TRIMS: u32 = 3;
+const TRIMS_BEFORE_MOVE: u32 = 3;
 
 impl<L: LeaderLog> Journal<L> {
     /// Deletes the objects that snapshots cover, and requests snapshots from partitions that pin
@@ -39,7 +39,7 @@ impl<L: LeaderLog> Journal<L> {
         let start = self.members.lock().first_needed();
         if start > *trimmed {
             let listing = self.store.list_journal_from(self.id, *trimmed).await?;
-            self.store.cut_journal(self.id, &listing, start).await?;
+            self.store.trim_journal(self.id, &listing, start).await?;
             *trimmed = start;
         }
         outcome
@@ -74,7 +74,7 @@ impl<L: LeaderLog> Journal<L> {
         let claimed = manifest.as_deref().and_then(|it| Some((it, it.claim.as_ref()?)));
         let left = match claimed.filter(|(_, it)| it.journal == self.id && it.first <= pin.last) {
             None => None,
-            Some(_) if pin.trims < PATIENT_TRIMS || pin.last >= next => {
+            Some(_) if pin.trims < TRIMS_BEFORE_MOVE || pin.last >= next => {
                 Some(Pin { trims: pin.trims.saturating_add(1), ..pin })
             }
             Some((manifest, claim)) => {

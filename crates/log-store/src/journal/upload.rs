@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
 
 use super::gather::{Gathered, encode, gather};
-use super::members::{Members, Phase, Seat, Turn};
+use super::members::{Members, Membership, Phase, Turn};
 use super::object::Index;
 use crate::error::{Error, Result};
 use crate::hedging::hedged;
@@ -135,7 +135,7 @@ impl<L: LeaderLog> Journal<L> {
         };
         let is_unknown = other.is_some() && fence.is_none();
         if is_unknown || silence_ms > SILENCE_MAX.as_millis() as i64 {
-            members.doubt_all();
+            members.require_new_claims();
         }
         let fenced = members.fence(fence.unwrap_or_default());
         let stored = if other.is_none() { Self::apply(&mut members, &object) } else { Vec::new() };
@@ -223,7 +223,7 @@ impl<L: LeaderLog> Journal<L> {
         ticket: u64,
         rank: Rank,
         log: &Arc<L>,
-    ) -> Result<Seat> {
+    ) -> Result<Membership> {
         self.open().await?;
         self.members.lock().seat(key, ticket, rank, log)
     }

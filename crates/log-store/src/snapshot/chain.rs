@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::Manifest;
 use crate::error::{Error, Result};
-use crate::format::Flaw;
+use crate::format::FormatError;
 use crate::hedging::hedged;
 use crate::keys::{PartitionKey, SnapshotName};
 use crate::storage::{LogStore, TRIES_MAX};
@@ -19,7 +19,7 @@ use crate::storage::{LogStore, TRIES_MAX};
 pub(crate) enum Newest {
     None,
     Whole(Arc<Manifest>),
-    Flawed { number: u64, flaw: Flaw },
+    Invalid { number: u64, flaw: FormatError },
 }
 
 impl Newest {
@@ -28,7 +28,7 @@ impl Newest {
         match self {
             Self::None => 0,
             Self::Whole(manifest) => manifest.number,
-            Self::Flawed { number, .. } => *number,
+            Self::Invalid { number, .. } => *number,
         }
     }
 
@@ -66,7 +66,9 @@ impl LogStore {
         partition: PartitionKey,
     ) -> Result<Option<Arc<Manifest>>> {
         match self.newest(partition).await? {
-            Newest::Flawed { number, flaw } => Err(self.flawed(&partition.manifest(number), flaw)),
+            Newest::Invalid { number, flaw } => {
+                Err(self.format_error(&partition.manifest(number), flaw))
+            }
             newest => Ok(newest.snapshot().cloned()),
         }
     }
@@ -81,8 +83,10 @@ impl LogStore {
         let bytes = hedged(0, || self.get(&key)).await?;
         Ok(bytes.map(|bytes| match Manifest::decode(&bytes) {
             Ok(manifest) if manifest.number == number => Newest::Whole(Arc::new(manifest)),
-            Ok(_) => Newest::Flawed { number, flaw: Flaw::Damaged("it was renamed".to_owned()) },
-            Err(flaw) => Newest::Flawed { number, flaw },
+            Ok(_) => {
+                Newest::Invalid { number, flaw: FormatError::Damaged("it was renamed".to_owned()) }
+            }
+            Err(flaw) => Newest::Invalid { number, flaw },
         }))
     }
 

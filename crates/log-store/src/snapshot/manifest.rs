@@ -5,7 +5,7 @@ use bytes::{BufMut, Bytes};
 use ottla_log::EpochStart;
 use ottla_wire::codec::Reader;
 
-use crate::format::{Flaw, body, frame, list, put_bytes, put_list};
+use crate::format::{FormatError, body, frame, list, put_bytes, put_list};
 use crate::keys::{JournalId, PieceId};
 use crate::lineage::Lineage;
 
@@ -91,7 +91,7 @@ impl Manifest {
 
     /// Returns the offset after the last compaction gap, or -1 if there are no gaps.
     pub(crate) fn thinned_to(&self) -> i64 {
-        self.pieces.iter().rfind(|piece| piece.is_thinned()).map_or(-1, |piece| piece.thinned_to)
+        self.pieces.iter().rfind(|piece| piece.has_gaps()).map_or(-1, |piece| piece.thinned_to)
     }
 
     /// Returns all objects that the manifest references.
@@ -127,7 +127,7 @@ impl Manifest {
         frame(MAGIC, &out).into()
     }
 
-    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, Flaw> {
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, FormatError> {
         let body = body(MAGIC, bytes)?;
         let reader = &mut Reader::new(&body);
         Ok(Self {
@@ -160,13 +160,13 @@ impl Rank {
         out.put_i64(self.broker_epoch);
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Flaw> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         Ok(Self { leader_epoch: reader.i32()?, broker_epoch: reader.i64()? })
     }
 }
 
 impl Piece {
-    pub(crate) fn is_thinned(&self) -> bool {
+    pub(crate) fn has_gaps(&self) -> bool {
         self.thinned_to > self.offsets.start
     }
 
@@ -180,7 +180,7 @@ impl Piece {
         out.put_u32(self.crc);
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, Flaw> {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         Ok(Self {
             id: PieceId { number: reader.i64()? as u64, random: reader.i64()? as u64 },
             offsets: reader.i64()?..reader.i64()?,
@@ -200,7 +200,7 @@ impl Claim {
         out.put_i64(self.log_start);
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, Flaw> {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         Ok(Self {
             journal: JournalId { node_id: reader.i32()?, broker_epoch: reader.i64()? },
             first: reader.i64()? as u64,

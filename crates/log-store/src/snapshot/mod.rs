@@ -19,4 +19,4 @@ pub use leaders::StoredLeader;
 pub(crate) use chain::Newest;
 pub(crate) use manifest::{Claim, MAGIC as MANIFEST_MAGIC, Manifest, Piece, Rank, Remote};
 pub(crate) use pieces::PieceWriter;
-pub(crate) use plan::{Compactions, Plan, Wish};
+pub(crate) use plan::{Compactions, Plan, PlanOptions};

@@ -25,7 +25,7 @@ impl PieceWriter {
 
     /// Switches to manifest `number`. Earlier uploads cannot be reused, because a sweep deletes
     /// unlisted pieces once their number is taken.
-    pub(crate) fn aim_at(&mut self, number: u64) {
+    pub(crate) fn set_manifest_number(&mut self, number: u64) {
         if number != self.number {
             *self = Self::new(self.partition, number);
         }

@@ -20,7 +20,7 @@ pub(crate) type Compactions = (PathBuf, u64);
 
 /// A leader's options for its next snapshot.
 #[derive(Debug)]
-pub(crate) struct Wish<'a> {
+pub(crate) struct PlanOptions<'a> {
     pub(crate) previous: Option<&'a Manifest>,
     /// True if this leader made the previous snapshot from this log.
     pub(crate) is_own: bool,
@@ -57,16 +57,16 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    pub(crate) fn of(log: &Log, wish: &Wish<'_>) -> Result<Self> {
+    pub(crate) fn of(log: &Log, options: &PlanOptions<'_>) -> Result<Self> {
         let log_start = log.log_start_offset();
-        let log_end = end_in_epoch(log, wish.leader_epoch);
+        let log_end = end_in_epoch(log, options.leader_epoch);
         if log_end < log.local_log_start_offset() {
             return Err(Error::Over);
         }
-        let previous = wish.previous;
+        let previous = options.previous;
         let shared = previous
             .and_then(|previous| {
-                if wish.is_own {
+                if options.is_own {
                     Some(previous.end.min(log_end))
                 } else {
                     Lineage::up_to(log.leader_epochs(), log_end).shared_end(&previous.lineage())
@@ -76,26 +76,26 @@ impl Plan {
         let start = first_in_pieces(log, previous, shared).min(log_end);
         // The high watermark of a new leader may be behind what was committed.
         let committed = log.high_watermark().max(shared).clamp(start, log_end);
-        let end = if wish.reaches_log_end { log_end } else { committed };
+        let end = if options.reaches_log_end { log_end } else { committed };
 
         let mut pieces = usable_pieces(previous, start, shared);
         let after = |pieces: &[Piece]| pieces.last().map_or(start, |last| last.offsets.end)..end;
         let mut rest = Batches::of(log, after(&pieces))?;
         if !rest.is_done() {
-            pieces.truncate(unmerged_count(&pieces, rest.bytes(), wish.piece_bytes));
+            pieces.truncate(unmerged_count(&pieces, rest.bytes(), options.piece_bytes));
             rest = Batches::of(log, after(&pieces))?;
         }
         let compactions = (log.directory().to_owned(), log.compactions());
-        let is_known = pieces.is_empty() || wish.compared == Some(&compactions);
-        let is_due = log.config().cleanup_policy.compact && !wish.is_urgent;
-        let compares = !is_known && (wish.must_compare || is_due);
+        let is_known = pieces.is_empty() || options.compared == Some(&compactions);
+        let is_due = log.config().cleanup_policy.compact && !options.is_urgent;
+        let compares = !is_known && (options.must_compare || is_due);
         let with_batches = |piece: Piece| {
             let offsets = piece.offsets.start.max(start)..piece.offsets.end;
             Ok((piece, compares.then(|| Batches::of(log, offsets)).transpose()?))
         };
 
         // Producer state cannot be compared, so it is not taken from another leader's snapshot that is in doubt.
-        let is_trusted = wish.is_own || !wish.must_compare;
+        let is_trusted = options.is_own || !options.must_compare;
         let at_end = previous
             .filter(|previous| is_trusted && previous.end <= shared)
             .map(|previous| (previous.end, &previous.producers));
@@ -154,8 +154,8 @@ fn unmerged_count(pieces: &[Piece], new_bytes: usize, piece_bytes: usize) -> usi
         && last.bytes <= 2 * bytes
         && last.bytes + bytes <= piece_bytes
     {
-        count = count - 1;
-        bytes = bytes + last.bytes;
+        count -= 1;
+        bytes += last.bytes;
     }
     count
 }

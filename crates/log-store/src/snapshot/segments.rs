@@ -11,7 +11,7 @@ use ottla_wire::records::crc32c;
 use super::{Manifest, Piece, PieceWriter};
 use crate::batches::Chunk;
 use crate::error::{Error, Result};
-use crate::format::{Flaw, body, frame, list, put_bytes, put_list};
+use crate::format::{FormatError, body, frame, list, put_bytes, put_list};
 use crate::keys::PartitionKey;
 use crate::rebuild::Source;
 use crate::storage::LogStore;
@@ -31,7 +31,7 @@ impl LogStore {
         };
         let source = Source::piece(key, &remote.segments);
         let bytes = self.download(&source).await?;
-        let mut segments = decode(&bytes).map_err(|flaw| self.flawed(&source.key, flaw))?;
+        let mut segments = decode(&bytes).map_err(|flaw| self.format_error(&source.key, flaw))?;
         let listed = self.list(&partition.folder()).await?;
         let present: BTreeSet<String> = listed.into_iter().map(|object| object.key).collect();
         segments.retain(|it| partition.object_keys(it).iter().all(|key| present.contains(key)));
@@ -83,11 +83,13 @@ fn encode(partition: &PartitionId, segments: Vec<RemoteSegment>) -> Result<Bytes
     Ok(frame(MAGIC, &out).into())
 }
 
-fn decode(bytes: &Bytes) -> std::result::Result<Vec<RemoteSegment>, Flaw> {
+fn decode(bytes: &Bytes) -> std::result::Result<Vec<RemoteSegment>, FormatError> {
     list(&mut Reader::new(&body(MAGIC, bytes)?), |reader| {
-        match Event::decode(&reader.bytes(false)?).map_err(Flaw::Damaged)? {
+        match Event::decode(&reader.bytes(false)?).map_err(FormatError::Damaged)? {
             Some(Event { change: Change::Added(segment), .. }) => Ok(segment),
-            _ => Err(Flaw::Damaged("it contains a record that does not add a segment".to_owned())),
+            _ => Err(FormatError::Damaged(
+                "it contains a record that does not add a segment".to_owned(),
+            )),
         }
     })
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ottla_object_store::{MemoryStore, Object, ObjectStore, StoreError};
 use tokio::sync::watch;
 
-type Answer<T> = Result<T, StoreError>;
+type StoreResult<T> = Result<T, StoreError>;
 
 #[derive(Debug)]
 pub struct Link {
@@ -48,11 +48,11 @@ impl ObjectStore for Link {
         self.store.url(key)
     }
 
-    async fn put(&self, key: &str, bytes: Bytes) -> Answer<()> {
+    async fn put(&self, key: &str, bytes: Bytes) -> StoreResult<()> {
         self.pass(self.store.put(key, bytes)).await
     }
 
-    async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Answer<()> {
+    async fn put_if_absent(&self, key: &str, bytes: Bytes) -> StoreResult<()> {
         if self.ignores_conditions.load(Ordering::Relaxed) {
             return self.put(key, bytes).await;
         }
@@ -63,27 +63,27 @@ impl ObjectStore for Link {
         self.pass(self.store.put_if_absent(key, bytes)).await
     }
 
-    async fn get(&self, key: &str) -> Answer<Bytes> {
+    async fn get(&self, key: &str) -> StoreResult<Bytes> {
         self.pass(self.store.get(key)).await
     }
 
-    async fn get_range(&self, key: &str, range: Range<u64>) -> Answer<Bytes> {
+    async fn get_range(&self, key: &str, range: Range<u64>) -> StoreResult<Bytes> {
         self.pass(self.store.get_range(key, range)).await
     }
 
-    async fn size(&self, key: &str) -> Answer<u64> {
+    async fn size(&self, key: &str) -> StoreResult<u64> {
         self.pass(self.store.size(key)).await
     }
 
-    async fn list(&self, prefix: &str, after: Option<&str>) -> Answer<Vec<Object>> {
+    async fn list(&self, prefix: &str, after: Option<&str>) -> StoreResult<Vec<Object>> {
         self.pass(self.store.list(prefix, after)).await
     }
 
-    async fn delete(&self, key: &str) -> Answer<()> {
+    async fn delete(&self, key: &str) -> StoreResult<()> {
         self.pass(self.store.delete(key)).await
     }
 
-    async fn begin_upload(&self, key: &str) -> Answer<String> {
+    async fn begin_upload(&self, key: &str) -> StoreResult<String> {
         self.store.begin_upload(key).await
     }
 
@@ -93,15 +93,15 @@ impl ObjectStore for Link {
         upload: &str,
         index: usize,
         bytes: Bytes,
-    ) -> Answer<String> {
+    ) -> StoreResult<String> {
         self.store.put_part(key, upload, index, bytes).await
     }
 
-    async fn complete_upload(&self, key: &str, upload: &str, tags: &[String]) -> Answer<()> {
+    async fn complete_upload(&self, key: &str, upload: &str, tags: &[String]) -> StoreResult<()> {
         self.store.complete_upload(key, upload, tags).await
     }
 
-    async fn abort_uploads(&self, key: &str) -> Answer<()> {
+    async fn abort_uploads(&self, key: &str) -> StoreResult<()> {
         self.store.abort_uploads(key).await
     }
 }

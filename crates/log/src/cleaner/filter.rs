@@ -30,7 +30,7 @@ pub(super) struct Filter<'a> {
 
 /// The outcome of filtering a batch.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum FilterOutcome {
     /// The batch is retained unchanged.
     Kept,
     /// The batch is retained with fewer records or with a delete horizon.
@@ -42,15 +42,15 @@ pub(super) enum Fate {
 impl Filter<'_> {
     /// Decides what happens to a batch. `marker` is the transaction marker if it is a control
     /// batch.
-    pub(super) fn judge(
+    pub(super) fn filter_batch(
         &mut self,
         batch: &BatchView<'_>,
         marker: Option<Marker>,
-    ) -> Result<Fate, BatchError> {
+    ) -> Result<FilterOutcome, BatchError> {
         let now_ms = self.now_ms;
         let horizon_passed = batch.delete_horizon_ms().is_some_and(|horizon| horizon <= now_ms);
         let (is_void, needless_marker) = if batch.is_control() {
-            let needless = self.transactions.is_needless(batch, marker);
+            let needless = self.transactions.is_marker_obsolete(batch, marker);
             (needless && horizon_passed, needless)
         } else {
             (self.transactions.is_void(batch), false)
@@ -58,7 +58,7 @@ impl Filter<'_> {
         let keeps_empty =
             self.is_last_of_producer(batch) || batch.next_offset() == self.high_watermark;
         if is_void && !keeps_empty {
-            return Ok(Fate::Dropped);
+            return Ok(FilterOutcome::Dropped);
         }
         self.filtered(batch, is_void, needless_marker, keeps_empty)
     }
@@ -85,7 +85,7 @@ impl Filter<'_> {
         is_void: bool,
         needless_marker: bool,
         keeps_empty: bool,
-    ) -> Result<Fate, BatchError> {
+    ) -> Result<FilterOutcome, BatchError> {
         let is_kept =
             |record: &RecordView<'_>| !is_void && (batch.is_control() || self.stays(batch, record));
         // The first pass only counts, because the records of a batch may not fit in memory.
@@ -102,13 +102,13 @@ impl Filter<'_> {
         let needs_horizon =
             batch.delete_horizon_ms().is_none() && (has_tombstones || needless_marker);
         if kept == 0 && !keeps_empty {
-            return Ok(Fate::Dropped);
+            return Ok(FilterOutcome::Dropped);
         }
         if kept == batch.count && !needs_horizon {
-            return Ok(Fate::Kept);
+            return Ok(FilterOutcome::Kept);
         }
         let horizon = needs_horizon.then(|| self.now_ms.saturating_add(self.delete_retention_ms));
-        Ok(Fate::Rewritten(match retain(batch, horizon, usize::MAX, is_kept)? {
+        Ok(FilterOutcome::Rewritten(match retain(batch, horizon, usize::MAX, is_kept)? {
             Some(rewritten) => rewritten.freeze(),
             None => Bytes::copy_from_slice(&batch.header().emptied()),
         }))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_wire::records::{BatchHeader, BatchView};
 use ottla_world::{Descriptors, Disk};
 
-use super::filter::{Fate, Filter};
+use super::filter::{Filter, FilterOutcome};
 use super::offset_map::OffsetMap;
 use super::swap::{discard, rename_all};
 use super::transactions::CleanedTransactions;
@@ -16,7 +16,9 @@ use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::names::{CLEANED_SUFFIX, SWAP_SUFFIX};
 use crate::producers::LastBatch;
-use crate::segment::{AbortedRange, AppendedBatch, Home, LazyFile, Located, Scan, Segment};
+use crate::segment::{
+    AbortedRange, AppendedBatch, LazyFile, Located, Scan, Segment, SegmentLocation,
+};
 
 /// A closed segment that is an input to compaction.
 #[derive(Debug)]
@@ -224,7 +226,7 @@ impl Compaction {
         if batch.is_control() {
             let marker =
                 transaction_marker(&batch).map_err(|error| damaged(source, located, error))?;
-            transactions.is_needless(&batch, marker);
+            transactions.is_marker_obsolete(&batch, marker);
             return Ok(true);
         }
         if transactions.is_void(&batch) || batch.last_offset() < self.first_dirty {
@@ -281,7 +283,7 @@ impl Compaction {
     ) -> Result<u64> {
         let first = group.first().expect("never empty");
         let last = group.last().expect("never empty");
-        let home = Arc::new(Home {
+        let home = Arc::new(SegmentLocation {
             disk: Arc::clone(&self.disk),
             descriptors: Arc::clone(&self.descriptors),
             directory: self.directory.clone(),
@@ -323,18 +325,18 @@ impl Compaction {
             let marker =
                 transaction_marker(&batch).map_err(|error| damaged(source, &located, error))?;
             let fate = filter
-                .judge(&batch, marker)
+                .filter_batch(&batch, marker)
                 .map_err(|error| Error::batch(&source.records.path(), located.position, error))?;
             for aborted in filter.transactions.take_kept() {
                 cleaned.append_aborted(aborted)?;
             }
             match fate {
-                Fate::Dropped => {}
-                Fate::Kept => {
+                FilterOutcome::Dropped => {}
+                FilterOutcome::Kept => {
                     self.spend(budget, bytes.len())?;
                     append(cleaned, batch.header(), bytes, interval)?;
                 }
-                Fate::Rewritten(bytes) => {
+                FilterOutcome::Rewritten(bytes) => {
                     self.spend(budget, bytes.len())?;
                     let header = BatchHeader::read(&bytes)
                         .map_err(|error| damaged(source, &located, error))?;

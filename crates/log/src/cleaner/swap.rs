@@ -12,7 +12,7 @@ use ottla_world::Disk;
 
 use crate::error::{Error, Result};
 use crate::names::{CLEANED_SUFFIX, FileKind, SWAP_SUFFIX, with_suffix};
-use crate::segment::{Home, LazyFile, Scan};
+use crate::segment::{LazyFile, Scan, SegmentLocation};
 
 /// Changes the suffix of a segment's files, skipping missing files. The `.log` file is renamed
 /// last, with a directory sync before and after.
@@ -57,9 +57,9 @@ pub(crate) fn discard(
 /// Completes a swap that a crash interrupted. A `.log.swap` file is complete and replaces the
 /// segments that it covers. The index files of a committed swap are renamed too, and the `.swap`
 /// files of an uncommitted swap are deleted.
-pub(crate) fn complete_swap(home: &Home, names: &[String]) -> Result<()> {
-    let Home { disk, directory, .. } = home;
-    let swapping = Arc::new(Home {
+pub(crate) fn complete_swap(home: &SegmentLocation, names: &[String]) -> Result<()> {
+    let SegmentLocation { disk, directory, .. } = home;
+    let swapping = Arc::new(SegmentLocation {
         disk: Arc::clone(disk),
         descriptors: Arc::clone(&home.descriptors),
         directory: directory.clone(),

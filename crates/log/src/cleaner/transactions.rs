@@ -48,7 +48,11 @@ impl CleanedTransactions {
     }
 
     /// Returns true if no batches remain of the transaction that the marker ends.
-    pub(super) fn is_needless(&mut self, header: &BatchHeader, marker: Option<Marker>) -> bool {
+    pub(super) fn is_marker_obsolete(
+        &mut self,
+        header: &BatchHeader,
+        marker: Option<Marker>,
+    ) -> bool {
         self.begin_up_to(header.last_offset());
         let Some(marker) = marker else { return true };
         if marker.marker.is_commit {

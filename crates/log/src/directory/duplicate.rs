@@ -51,7 +51,7 @@ impl LogDirectory {
     /// Sets aside a listed but unopened log because another directory has the authoritative copy.
     pub fn set_aside_unopened(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
         let aside = self.set_aside_failed(partition, unique)?;
-        self.one_less()?;
+        self.on_log_skipped()?;
         Ok(aside)
     }
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::checkpoints::{CheckpointedNames, HIGH_WATERMARKS, OffsetsByPartition, lenient_offsets};
 use super::inventory::Inventory;
-use super::journaled::FolderJournal;
+use super::journaled::DirectoryWal;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::log::{Log, OpenLog, topic_id_in};
@@ -37,7 +37,7 @@ pub struct LogDirectory {
     /// Broker epoch from the clean shutdown marker, read when the directory was opened.
     pub(super) clean_shutdown: Option<i64>,
     pub(super) descriptors: Arc<Descriptors>,
-    pub(super) journal: Option<FolderJournal>,
+    pub(super) journal: Option<DirectoryWal>,
     #[expect(dead_code, reason = "held, not used")]
     pub(super) lock: Box<dyn Lock>,
 }
@@ -74,7 +74,7 @@ impl LogDirectory {
         if directory.clean_shutdown.is_none() {
             // The process that created the directory may have crashed before syncing the parent
             // directory.
-            keep_name(directory.disk.as_ref(), path)?;
+            sync_parent_directory(directory.disk.as_ref(), path)?;
         }
         directory.drop_stale_offsets(HIGH_WATERMARKS, &mut high_watermarks);
         directory.high_watermarks = high_watermarks;
@@ -255,11 +255,11 @@ fn create(disk: &dyn Disk, path: &Path) -> Result<()> {
         return Ok(());
     }
     disk.create_dir_all(path).map_err(Error::io("create", path))?;
-    made.iter().skip(1).try_for_each(|folder| keep_name(disk, folder))
+    made.iter().skip(1).try_for_each(|folder| sync_parent_directory(disk, folder))
 }
 
 /// Makes a directory's entry durable by syncing its parent.
-fn keep_name(disk: &dyn Disk, folder: &Path) -> Result<()> {
+fn sync_parent_directory(disk: &dyn Disk, folder: &Path) -> Result<()> {
     // A single-component path has an empty parent, which means the current directory.
     let parent = (folder.parent())
         .map(|parent| if parent == Path::new("") { Path::new(".") } else { parent });

@@ -11,7 +11,7 @@ use crate::log::Log;
 
 /// The WAL of a log directory and its recovery state.
 #[derive(Debug)]
-pub(super) struct FolderJournal {
+pub(super) struct DirectoryWal {
     journal: Arc<Journal>,
     /// Records that the segments may lack.
     replay: Replay,
@@ -35,7 +35,7 @@ impl LogDirectory {
             journal.begin(&replay)?;
         }
         let unopened = AtomicUsize::new(0);
-        self.journal = Some(FolderJournal { journal: Arc::clone(&journal), replay, unopened });
+        self.journal = Some(DirectoryWal { journal: Arc::clone(&journal), replay, unopened });
         Ok(journal)
     }
 
@@ -61,16 +61,16 @@ impl LogDirectory {
             Ok(log)
         });
         match &restored {
-            Ok(_) => folder.one_is_open()?,
+            Ok(_) => folder.on_log_opened()?,
             Err(Error::Stopped { .. }) => {}
-            Err(_) => self.one_failed(),
+            Err(_) => self.on_log_open_failed(),
         }
         restored
     }
 
     /// Stops the WAL after a log has failed to open. The WAL may hold the only copy of that log's
     /// latest records, which must not be overwritten.
-    pub(super) fn one_failed(&self) {
+    pub(super) fn on_log_open_failed(&self) {
         let Some(folder) = self.journal.as_ref().filter(|folder| !folder.replay.is_empty()) else {
             return;
         };
@@ -89,8 +89,8 @@ impl LogDirectory {
     }
 
     /// Records that a listed log will not be opened.
-    pub(super) fn one_less(&self) -> Result<()> {
-        self.journal.as_ref().map_or(Ok(()), FolderJournal::one_is_open)
+    pub(super) fn on_log_skipped(&self) -> Result<()> {
+        self.journal.as_ref().map_or(Ok(()), DirectoryWal::on_log_opened)
     }
 
     /// Attaches the inventory and the WAL to a new log.
@@ -102,8 +102,8 @@ impl LogDirectory {
     }
 }
 
-impl FolderJournal {
-    fn one_is_open(&self) -> Result<()> {
+impl DirectoryWal {
+    fn on_log_opened(&self) -> Result<()> {
         let before = self.unopened.fetch_sub(1, Ordering::AcqRel);
         if before == 1 { self.begin() } else { Ok(()) }
     }

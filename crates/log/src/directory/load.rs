@@ -104,7 +104,7 @@ impl LogDirectory {
         options.clean = self.clean_shutdown.is_some();
         options.descriptors = Arc::clone(&self.descriptors);
         let found = UnopenedLog::find(Arc::clone(&self.disk), options);
-        found.inspect_err(|_| self.one_failed())
+        found.inspect_err(|_| self.on_log_open_failed())
     }
 
     /// Opens a log returned by `find_log`, recovering it after an unclean shutdown.

@@ -64,7 +64,7 @@ impl Log {
                 self.append_assigning(batches, options)
             }
             AppendOrigin::RaftLeader | AppendOrigin::Replication => {
-                self.append_given(batches, options.leader_epoch)
+                self.append_with_offsets(batches, options.leader_epoch)
             }
         }
     }
@@ -90,8 +90,8 @@ impl Log {
     /// Starts verification for a producer that may be about to begin a transaction on this
     /// partition. Once the transaction coordinator confirms the transaction, pass the returned
     /// guard with the first batch. Returns `None` if the transaction is already open.
-    pub fn verify(&mut self, wanted: Verifying, now_ms: i64) -> Option<VerificationGuard> {
-        self.producers.verify(wanted, now_ms)
+    pub fn verify(&mut self, request: Verifying, now_ms: i64) -> Option<VerificationGuard> {
+        self.producers.verify(request, now_ms)
     }
 
     /// Validates and appends in one call. Intended for coordinators and tests, where lock
@@ -116,7 +116,7 @@ impl Log {
     ) -> std::result::Result<Appended, AppendError> {
         self.require(Needs::Room)?;
         let batches = self.append_policy().validate(records, AppendOrigin::Replication, now_ms)?;
-        self.append_given(batches, leader_epoch)
+        self.append_with_offsets(batches, leader_epoch)
     }
 
     fn append_assigning(
@@ -175,18 +175,18 @@ impl Log {
         origin: AppendOrigin,
         options: LeaderAppend,
     ) -> Result<Check> {
-        let checked = self.ask_producers(batch, origin, options);
+        let checked = self.check_producer_state(batch, origin, options);
         if origin == AppendOrigin::Client
             && matches!(checked, Check::Refused(_))
             && let Some(end) = self.producers.unread_before(&batch.header)
         {
             self.read_back_producers(end)?;
-            return Ok(self.ask_producers(batch, origin, options));
+            return Ok(self.check_producer_state(batch, origin, options));
         }
         Ok(checked)
     }
 
-    fn ask_producers(
+    fn check_producer_state(
         &self,
         batch: &ValidatedBatch,
         origin: AppendOrigin,
@@ -215,7 +215,7 @@ impl Log {
         }
     }
 
-    fn append_given(
+    fn append_with_offsets(
         &mut self,
         batches: ValidatedBatches,
         leader_epoch: i32,
@@ -376,10 +376,10 @@ impl Log {
         let interval = u64::try_from(self.config.index_interval_bytes).unwrap_or(0);
         self.active_mut().append(pieces, &appended, interval, now_ms)?;
         for batch in batches {
-            let place = LogPosition { position, bytes: batch.header.size() as u64 };
-            self.recent.push(batch.header.base_offset, batch.header.last_offset(), place);
-            position += place.bytes;
-            self.unsynced.bytes += place.bytes;
+            let location = LogPosition { position, bytes: batch.header.size() as u64 };
+            self.recent.push(batch.header.base_offset, batch.header.last_offset(), location);
+            position += location.bytes;
+            self.unsynced.bytes += location.bytes;
             if let Some(aborted) = self.producers.apply(&batch.header, batch.marker) {
                 self.active_mut().append_aborted(aborted)?;
             }

@@ -17,7 +17,7 @@ impl Log {
             return false;
         }
         let is_unsynced = error.is_failed_sync() || self.condition == Condition::OutOfRoomUnsynced;
-        if !is_unsynced && let Err(error) = self.take_back_failed_append() {
+        if !is_unsynced && let Err(error) = self.roll_back_failed_append() {
             tracing::warn!(partition = %self.name, error = &error as &dyn std::error::Error, "cannot roll back a failed append");
             return false;
         }
@@ -30,7 +30,7 @@ impl Log {
 
     /// Tolerates a full disk in an operation that must work without free space, such as opening the
     /// log. Writes are suspended, and [`Log::try_resume`] later writes whatever was skipped.
-    pub(super) fn go_on_without_room<T>(&mut self, outcome: Result<T>) -> Result<Option<T>> {
+    pub(super) fn tolerate_full_disk<T>(&mut self, outcome: Result<T>) -> Result<Option<T>> {
         match outcome {
             Err(error) if error.is_out_of_room() && !error.is_failed_sync() => {
                 self.stop_writing(&error);
@@ -68,14 +68,14 @@ impl Log {
     }
 
     /// Rolls the in-memory state and the files back to the log end offset.
-    fn take_back_failed_append(&mut self) -> Result<()> {
+    fn roll_back_failed_append(&mut self) -> Result<()> {
         let log_end = self.log_end;
         let config = Arc::clone(&self.config);
         while self.segments.len() > 1 && self.active().base_offset() > log_end {
             let base_offset = self.active().base_offset();
             self.remove_segment_now(base_offset)?;
         }
-        self.active_mut().take_back_from(log_end, &config)?;
+        self.active_mut().roll_back_to(log_end, &config)?;
         self.recent.clear();
         // Do not expire any producers.
         self.reload_producers(i64::MIN)?;
@@ -136,7 +136,7 @@ impl Log {
         self.write_doubted_files()?;
         // A truncation may have had no space to write its marker.
         let recovery_point = self.recovery_point();
-        self.doubt.raise_for_cut(recovery_point)?;
+        self.doubt.raise_for_truncation(recovery_point)?;
         self.epochs.write_announced()?;
         let flushed = self.sync_everything()?;
         self.doubt.has_started_over()?;

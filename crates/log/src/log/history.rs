@@ -72,7 +72,7 @@ impl Log {
                 let base_offset = log.active().base_offset();
                 let path = log.producers.replace(base_offset, producer_snapshot)?;
                 log.unsynced.paths.push(path);
-                log.keep_cut()?;
+                log.sync_truncation()?;
             }
             log.log_end = end;
             log.adopt_epochs(epochs)

@@ -120,7 +120,7 @@ impl Log {
         let start = self.kept_start();
         self.epochs.truncate_from_start(start)?;
         self.producers.log_start_moved(start);
-        self.tell_journal(Event::StartMoved(start));
+        self.write_wal_event(Event::StartMoved(start));
         Ok(())
     }
 

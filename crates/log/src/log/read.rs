@@ -205,18 +205,18 @@ impl Log {
             return Ok((FileSlice::EMPTY, first));
         }
         for (base_offset, segment) in self.segments.range(first..) {
-            let Some(place) = self.find_in(segment, start)? else { continue };
+            let Some(location) = self.find_in(segment, start)? else { continue };
             // A partial first batch would be useless.
-            if !options.min_one_batch && options.max_bytes < place.bytes as usize {
+            if !options.min_one_batch && options.max_bytes < location.bytes as usize {
                 return Ok((FileSlice::EMPTY, *base_offset));
             }
             let end = self.position_of(segment, bound)?;
             let max_bytes = if options.min_one_batch {
-                options.max_bytes.max(place.bytes as usize)
+                options.max_bytes.max(location.bytes as usize)
             } else {
                 options.max_bytes
             };
-            let len = (end.saturating_sub(place.position) as usize).min(max_bytes);
+            let len = (end.saturating_sub(location.position) as usize).min(max_bytes);
             if len == 0 {
                 return Ok((FileSlice::EMPTY, *base_offset));
             }
@@ -224,7 +224,7 @@ impl Log {
             let range = Range {
                 file: records.handle()?,
                 name: records.name().clone(),
-                position: place.position,
+                position: location.position,
                 len,
             };
             return Ok((FileSlice(Some(range)), *base_offset));
@@ -234,9 +234,9 @@ impl Log {
 
     fn find_in(&self, segment: &Segment, offset: i64) -> Result<Option<LogPosition>> {
         if segment.base_offset() == self.active().base_offset()
-            && let Some(place) = self.recent.find(offset)
+            && let Some(location) = self.recent.find(offset)
         {
-            return Ok(Some(place));
+            return Ok(Some(location));
         }
         segment.find_offset(offset)
     }
@@ -253,8 +253,8 @@ impl Log {
                 return Ok(segment.bytes());
             }
         }
-        let place = self.find_in(segment, bound)?;
-        Ok(place.map_or(segment.bytes(), |place| place.position))
+        let location = self.find_in(segment, bound)?;
+        Ok(location.map_or(segment.bytes(), |location| location.position))
     }
 
     fn aborted_in(

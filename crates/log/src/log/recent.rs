@@ -10,7 +10,7 @@ const BATCHES_MAX: usize = 64;
 struct RecentBatch {
     base_offset: i64,
     last_offset: i64,
-    place: LogPosition,
+    location: LogPosition,
 }
 
 /// Consecutive batches at the end of the active segment.
@@ -18,11 +18,11 @@ struct RecentBatch {
 pub(super) struct RecentBatches(VecDeque<RecentBatch>);
 
 impl RecentBatches {
-    pub(super) fn push(&mut self, base_offset: i64, last_offset: i64, place: LogPosition) {
+    pub(super) fn push(&mut self, base_offset: i64, last_offset: i64, location: LogPosition) {
         if self.0.len() == BATCHES_MAX {
             self.0.pop_front();
         }
-        self.0.push_back(RecentBatch { base_offset, last_offset, place });
+        self.0.push_back(RecentBatch { base_offset, last_offset, location });
     }
 
     pub(super) fn clear(&mut self) {
@@ -35,6 +35,6 @@ impl RecentBatches {
             return None;
         }
         let index = self.0.partition_point(|batch| batch.last_offset < offset);
-        self.0.get(index).map(|batch| batch.place)
+        self.0.get(index).map(|batch| batch.location)
     }
 }

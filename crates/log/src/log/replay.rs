@@ -65,14 +65,15 @@ impl Log {
         let mut start = end;
         let mut left = bytes_max;
         for (base_offset, segment) in self.segments.range(..end).rev() {
-            let bytes = segment.find_offset(end)?.map_or(segment.bytes(), |place| place.position);
+            let bytes =
+                segment.find_offset(end)?.map_or(segment.bytes(), |location| location.position);
             if bytes > left {
                 let bound = segment.bound_at(bytes - left)?;
                 start = bound.map_or(start, |bound| bound.min(start));
                 break;
             }
             start = *base_offset;
-            left = left - bytes;
+            left -= bytes;
         }
         Ok(start.max(self.log_start))
     }
@@ -81,8 +82,8 @@ impl Log {
 /// Applies a segment's batches below `end` that the producer state does not include yet.
 pub(super) fn replay(producers: &mut Producers, segment: &Segment, end: i64) -> Result<()> {
     let start = producers.end_offset().max(segment.base_offset());
-    let Some(place) = segment.find_offset(start)? else { return Ok(()) };
-    let mut scan = Scan::headers(segment.records(), place.position, segment.bytes());
+    let Some(location) = segment.find_offset(start)? else { return Ok(()) };
+    let mut scan = Scan::headers(segment.records(), location.position, segment.bytes());
     while let Some(located) = scan.next()? {
         let header = located.header;
         if header.base_offset >= end {

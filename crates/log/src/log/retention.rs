@@ -42,7 +42,7 @@ impl Log {
             let mut deleted = log.delete_for(Reason::LogStart, now_ms)?;
             if let Some(tiering) = log.remote.tiering.filter(|tiering| !tiering.is_copy_disabled) {
                 deleted += log.delete_copied(&tiering, now_ms)?;
-                return log.free_room().map(|()| deleted);
+                return log.reclaim_space().map(|()| deleted);
             }
             if !log.config.cleanup_policy.delete {
                 return Ok(deleted);
@@ -57,7 +57,7 @@ impl Log {
             if retention_ms >= 0 {
                 deleted += log.delete_for(Reason::Time { now_ms, retention_ms }, now_ms)?;
             }
-            log.free_room()?;
+            log.reclaim_space()?;
             Ok(deleted)
         })
     }
@@ -90,7 +90,7 @@ impl Log {
         self.move_log_start(new_start)?;
         if self.remote.tiering.is_some() {
             // A crash must not leave the log without a segment.
-            self.sync_names()?;
+            self.sync_directory_entries()?;
         }
         for base_offset in &deletable {
             self.retire_segment(*base_offset, now_ms)?;
@@ -169,13 +169,13 @@ impl Log {
         now_ms: i64,
     ) -> Result<()> {
         let Some(segment) = self.segments.remove(&base_offset) else { return Ok(()) };
-        self.unsynced.names_given_up = true;
+        self.unsynced.has_deleted_files = true;
         let mut paths = Vec::new();
         for (index, path) in segment.paths().into_iter().enumerate() {
             // Durably remove the `.log` file first. If a crash brought it back followed by a gap,
             // or without its transaction index, it would be read instead of the remote copy.
             if index == 1 && self.remote.tiering.is_some() {
-                self.sync_names()?;
+                self.sync_directory_entries()?;
             }
             let retired = with_suffix(&path, DELETED_SUFFIX);
             match self.disk.rename(&path, &retired) {
@@ -218,7 +218,7 @@ impl Log {
 
     /// Removes deleted files immediately if the disk is full. Fetches hold their files open, but
     /// the cleaner does not, so a compacted log still waits for `file.delete.delay.ms`.
-    fn free_room(&mut self) -> Result<()> {
+    fn reclaim_space(&mut self) -> Result<()> {
         if self.is_out_of_room() && !self.config.cleanup_policy.compact {
             self.remove_all_retired()?;
         }
@@ -234,7 +234,7 @@ impl Log {
         match self.delete_for(Reason::LogStart, self.last_flush_ms) {
             // There is no space to create a new segment. Retention will retry.
             Err(error) if error.is_out_of_room() => Ok(()),
-            deleted => deleted.and_then(|_| self.free_room()),
+            deleted => deleted.and_then(|_| self.reclaim_space()),
         }
     }
 
@@ -242,7 +242,7 @@ impl Log {
         let (due, later) = std::mem::take(&mut self.retired).into_iter().partition(is_due);
         self.retired = later;
         let due: Vec<Retired> = due;
-        self.unsynced.names_given_up |= !due.is_empty();
+        self.unsynced.has_deleted_files |= !due.is_empty();
         for path in due.iter().flat_map(|retired| &retired.paths) {
             self.remove_file(path)?;
         }

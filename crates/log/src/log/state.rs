@@ -18,7 +18,7 @@ use crate::directory::Inventory;
 use crate::epochs::LeaderEpochs;
 use crate::names::TopicPartition;
 use crate::producers::{ActiveProducer, Producers};
-use crate::segment::{Home, Segment};
+use crate::segment::{Segment, SegmentLocation};
 
 /// The log of one partition. Callers guard it with a mutex.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub struct Log {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) directory: PathBuf,
     /// Location of the segments' files.
-    pub(super) home: Arc<Home>,
+    pub(super) home: Arc<SegmentLocation>,
     pub(super) partition: TopicPartition,
     /// The partition's name, for messages.
     pub(super) name: Arc<str>,

@@ -9,7 +9,7 @@ use crate::cleaner::discard;
 use crate::epochs::EPOCHS_FILE;
 use crate::error::{Error, Result};
 use crate::names::{FileKind, SWAP_SUFFIX};
-use crate::segment::{Home, Segment};
+use crate::segment::{Segment, SegmentLocation};
 
 impl Log {
     /// Removes all records at or after `offset`. Returns false if there were none.
@@ -36,7 +36,7 @@ impl Log {
             } else {
                 log.cut_at(offset, now_ms)?;
             }
-            log.keep_cut()?;
+            log.sync_truncation()?;
             Ok(true)
         })
     }
@@ -46,8 +46,8 @@ impl Log {
         let later: Vec<i64> =
             self.segments.range(keeps + 1..).map(|(base_offset, _)| *base_offset).collect();
         let is_whole = later.is_empty();
-        let raised = self.doubt.raise_for_cut(self.recovery_point().min(offset));
-        self.go_on_without_room(raised)?;
+        let raised = self.doubt.raise_for_truncation(self.recovery_point().min(offset));
+        self.tolerate_full_disk(raised)?;
         for base_offset in later.into_iter().rev() {
             self.remove_segment_now(base_offset)?;
         }
@@ -64,15 +64,15 @@ impl Log {
         self.epochs.truncate_from_end(offset)?;
         self.ends_at(offset);
         self.log_start = self.log_start.min(offset);
-        self.tell_journal(Event::Truncated(offset));
+        self.write_wal_event(Event::Truncated(offset));
         self.reload_producers(now_ms)
     }
 
     /// Syncs the truncation. Otherwise, a crash could bring back the removed records in place of
     /// newer records, or mixed with them.
-    pub(super) fn keep_cut(&mut self) -> Result<()> {
+    pub(super) fn sync_truncation(&mut self) -> Result<()> {
         let kept = self.sync_everything().and_then(|flushed| self.flushed_to(flushed.offset));
-        self.go_on_without_room(kept).map(drop)
+        self.tolerate_full_disk(kept).map(drop)
     }
 
     /// Lowers the offsets to the new log end.
@@ -90,7 +90,7 @@ impl Log {
     pub fn truncate_fully_and_start_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
         self.change(Needs::Records, |log| {
             log.start_over_at(offset, now_ms)?;
-            log.keep_cut()
+            log.sync_truncation()
         })
     }
 
@@ -107,7 +107,7 @@ impl Log {
         now_ms: i64,
     ) -> Result<()> {
         // This offset may be checkpointed from now on.
-        self.doubt.told(offset);
+        self.doubt.may_checkpoint(offset);
         self.doubt.raise_for_start_over(remote.map_or(offset, |part| part.log_start))?;
         let outcome = self.replace_all(offset, remote, now_ms);
         if outcome.is_err() {
@@ -144,7 +144,7 @@ impl Log {
         if let Some(part) = remote {
             self.take_remote_part(part, now_ms)?;
         }
-        self.tell_journal(Event::StartedOver(self.remote.start.unwrap_or(offset)));
+        self.write_wal_event(Event::StartedOver(self.remote.start.unwrap_or(offset)));
         // Sync the new segment before any append, because until then a restart would empty the log
         // again.
         self.sync_everything()?;
@@ -154,8 +154,8 @@ impl Log {
 
 /// Finishes a full truncation that a crash interrupted. `names` lists the files in the log's
 /// directory.
-pub(super) fn finish_start_over(home: &Home, names: &[String]) -> Result<()> {
-    let Home { disk, directory, .. } = home;
+pub(super) fn finish_start_over(home: &SegmentLocation, names: &[String]) -> Result<()> {
+    let SegmentLocation { disk, directory, .. } = home;
     for name in names {
         let whole = name.strip_suffix(SWAP_SUFFIX).unwrap_or(name);
         if FileKind::parse(whole).is_none() && name != EPOCHS_FILE {

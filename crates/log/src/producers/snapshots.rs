@@ -66,7 +66,7 @@ impl Producers {
         match snapshot::read(self.disk.as_ref(), &self.snapshot_path(offset)) {
             Ok(producers) => self.load(offset, producers),
             Err(Error::Corrupt { .. }) => return Ok(false),
-            Err(error) if error.blames_name() => return Ok(false),
+            Err(error) if error.is_path_error() => return Ok(false),
             Err(error) => return Err(error),
         }
         Ok(true)

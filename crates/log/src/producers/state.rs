@@ -158,11 +158,11 @@ impl Producers {
     }
 
     /// Returns a verification guard, or `None` if the producer's transaction is already open.
-    pub(crate) fn verify(&mut self, wanted: Verifying, now_ms: i64) -> Option<VerificationGuard> {
-        if self.has_open_transaction(wanted.producer_id, wanted.producer_epoch) {
+    pub(crate) fn verify(&mut self, request: Verifying, now_ms: i64) -> Option<VerificationGuard> {
+        if self.has_open_transaction(request.producer_id, request.producer_epoch) {
             return None;
         }
-        Some(self.verifications.begin(wanted, now_ms))
+        Some(self.verifications.begin(request, now_ms))
     }
 
     /// Returns true if `producer_id` has an open transaction in `producer_epoch`.

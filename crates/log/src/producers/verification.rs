@@ -57,23 +57,23 @@ pub(super) struct Verifications {
 
 impl Verifications {
     /// Returns the producer's guard, creating it if necessary.
-    pub(super) fn begin(&mut self, wanted: Verifying, now_ms: i64) -> VerificationGuard {
+    pub(super) fn begin(&mut self, request: Verifying, now_ms: i64) -> VerificationGuard {
         let last_guard = &mut self.last_guard;
-        let pending = self.pending.entry(wanted.producer_id).or_insert_with(|| {
+        let pending = self.pending.entry(request.producer_id).or_insert_with(|| {
             *last_guard += 1;
             PendingVerification {
                 guard: VerificationGuard(*last_guard),
-                epoch: wanted.producer_epoch,
-                lowest_sequence: wanted.base_sequence,
-                starts_at_zero: wanted.starts_at_zero,
+                epoch: request.producer_epoch,
+                lowest_sequence: request.base_sequence,
+                starts_at_zero: request.starts_at_zero,
                 since: now_ms,
             }
         });
-        if wanted.producer_epoch > pending.epoch {
-            pending.epoch = wanted.producer_epoch;
-            pending.lowest_sequence = wanted.base_sequence;
-        } else if wanted.producer_epoch == pending.epoch {
-            pending.lowest_sequence = pending.lowest_sequence.min(wanted.base_sequence);
+        if request.producer_epoch > pending.epoch {
+            pending.epoch = request.producer_epoch;
+            pending.lowest_sequence = request.base_sequence;
+        } else if request.producer_epoch == pending.epoch {
+            pending.lowest_sequence = pending.lowest_sequence.min(request.base_sequence);
         }
         pending.guard
     }

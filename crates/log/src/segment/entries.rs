@@ -80,7 +80,7 @@ impl<const N: usize> EntryFile<N> {
     }
 
     /// Restores the capacity when the segment becomes active again.
-    pub(super) fn set_room(&mut self, bytes_max: usize) -> Result<()> {
+    pub(super) fn set_capacity(&mut self, bytes_max: usize) -> Result<()> {
         self.room = (bytes_max / N).max(self.len()?);
         self.is_growing = true;
         Ok(())
@@ -223,12 +223,12 @@ mod tests {
     use ottla_world::Descriptors;
     use ottla_world::memory::MemoryDisk;
 
-    use super::super::file::Home;
+    use super::super::file::SegmentLocation;
     use super::*;
     use crate::names::FileKind;
 
     fn entries(room: usize) -> EntryFile<8> {
-        let home = Arc::new(Home {
+        let home = Arc::new(SegmentLocation {
             disk: Arc::new(MemoryDisk::new(1)),
             descriptors: Arc::new(Descriptors::new(1)),
             directory: "/".into(),
@@ -272,7 +272,7 @@ mod tests {
         entries.trim().unwrap();
         assert_eq!(entries.file.len().unwrap(), 8);
         assert!(!entries.is_ragged().unwrap());
-        entries.set_room(100).unwrap();
+        entries.set_capacity(100).unwrap();
         entries.push([2; 8]).unwrap();
         entries.write_tail().unwrap();
         assert_eq!(entries.file.len().unwrap(), 96);

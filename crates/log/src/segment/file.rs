@@ -17,7 +17,7 @@ use crate::names::{DELETED_SUFFIX, FileKind, with_suffix};
 
 /// Location of a log's files.
 #[derive(Debug)]
-pub(crate) struct Home {
+pub(crate) struct SegmentLocation {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) descriptors: Arc<Descriptors>,
     pub(crate) directory: PathBuf,
@@ -28,7 +28,7 @@ pub(crate) struct Home {
 /// Identifies one file of a segment. Kept small because every segment file has one.
 #[derive(Clone, Debug)]
 pub(crate) struct FileName {
-    home: Arc<Home>,
+    home: Arc<SegmentLocation>,
     base_offset: i64,
     kind: FileKind,
 }
@@ -55,7 +55,7 @@ pub(crate) struct LazyFile {
 }
 
 impl LazyFile {
-    pub(crate) fn new(home: &Arc<Home>, base_offset: i64, kind: FileKind) -> LazyFile {
+    pub(crate) fn new(home: &Arc<SegmentLocation>, base_offset: i64, kind: FileKind) -> LazyFile {
         let name = FileName { home: Arc::clone(home), base_offset, kind };
         LazyFile { name, open: Mutex::default(), is_written: AtomicBool::new(false) }
     }

@@ -22,7 +22,7 @@ mod time_index;
 mod transaction_index;
 mod write;
 
-pub(crate) use file::{FileName, Home, LazyFile};
+pub(crate) use file::{FileName, LazyFile, SegmentLocation};
 pub(crate) use scan::{Found, Located, Scan};
 pub(crate) use search::{LogPosition, TimestampedRecord};
 pub(crate) use state::{AppendedBatch, Segment};

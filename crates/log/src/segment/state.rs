@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use ottla_world::room::Room;
 
-use super::file::{Home, LazyFile};
+use super::file::{LazyFile, SegmentLocation};
 use super::offset_index::OffsetIndex;
 use super::scan::{Located, Scan};
 use super::time_index::{TimeIndex, TimestampAt};
@@ -44,7 +44,7 @@ pub(crate) struct Segment {
 impl Segment {
     /// Opens an existing segment, reading only its size.
     pub(crate) fn open(
-        home: &Arc<Home>,
+        home: &Arc<SegmentLocation>,
         base_offset: i64,
         config: &LogConfig,
         now_ms: i64,
@@ -56,7 +56,7 @@ impl Segment {
 
     /// Constructs a segment without accessing or creating its files.
     pub(crate) fn without_files(
-        home: &Arc<Home>,
+        home: &Arc<SegmentLocation>,
         base_offset: i64,
         config: &LogConfig,
         now_ms: i64,
@@ -83,7 +83,7 @@ impl Segment {
 
     /// Creates an empty segment, truncating any leftover files with the same names.
     pub(crate) fn create(
-        home: &Arc<Home>,
+        home: &Arc<SegmentLocation>,
         base_offset: i64,
         config: &LogConfig,
         now_ms: i64,
@@ -124,7 +124,7 @@ impl Segment {
     }
 
     /// Returns an independent handle to a closed segment, for reading without the log's lock.
-    pub(crate) fn duplicate(&self, home: &Arc<Home>, config: &LogConfig) -> Segment {
+    pub(crate) fn duplicate(&self, home: &Arc<SegmentLocation>, config: &LogConfig) -> Segment {
         let mut duplicate = Segment::without_files(home, self.base_offset, config, self.created_ms);
         duplicate.bytes = self.bytes;
         duplicate
@@ -155,7 +155,7 @@ impl Segment {
     }
 
     /// Returns true if the size of the transaction index shows that it is torn.
-    pub(crate) fn transaction_index_is_ragged(&self) -> Result<bool> {
+    pub(crate) fn transaction_index_is_torn(&self) -> Result<bool> {
         self.transaction_index.is_ragged()
     }
 

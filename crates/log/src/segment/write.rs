@@ -47,9 +47,9 @@ impl Segment {
 
     /// Returns true if only zero padding follows the last valid batch, which means that the process
     /// was killed but no data was lost.
-    pub(crate) fn ends_in_room(&self) -> Result<bool> {
-        let behind = self.records.len()?.saturating_sub(self.bytes);
-        if behind > ZEROS.len() as u64 {
+    pub(crate) fn ends_in_padding(&self) -> Result<bool> {
+        let trailing_bytes = self.records.len()?.saturating_sub(self.bytes);
+        if trailing_bytes > ZEROS.len() as u64 {
             return Ok(false);
         }
         let mut bytes = vec![0; ZEROS.len()];
@@ -62,7 +62,7 @@ impl Segment {
         match self.room.is_left_over(self.bytes, now_ms) {
             None => return Ok(true),
             Some(false) => {}
-            Some(true) => self.cut_to_noted()?,
+            Some(true) => self.truncate_to_tracked_size()?,
         }
         Ok(false)
     }
@@ -94,14 +94,14 @@ impl Segment {
         self.time_index.append_if_later(largest, true)?;
         self.time_index.entries().trim()?;
         self.offset_index.entries().trim()?;
-        if self.records.len()? > self.bytes { self.cut_to_noted() } else { Ok(()) }
+        if self.records.len()? > self.bytes { self.truncate_to_tracked_size() } else { Ok(()) }
     }
 
     /// Makes the segment active again by restoring the capacity of its indexes.
     pub(crate) fn unseal(&mut self, config: &LogConfig) -> Result<()> {
         let bytes_max = index_bytes(config);
-        self.offset_index.entries().set_room(bytes_max)?;
-        self.time_index.entries().set_room(bytes_max)
+        self.offset_index.entries().set_capacity(bytes_max)?;
+        self.time_index.entries().set_capacity(bytes_max)
     }
 
     /// Clears the indexes and in-memory state before the records are rescanned.
@@ -117,19 +117,19 @@ impl Segment {
     }
 
     /// Truncates the file to the tracked size.
-    pub(crate) fn cut_to_noted(&mut self) -> Result<()> {
+    pub(crate) fn truncate_to_tracked_size(&mut self) -> Result<()> {
         self.room = Room::default();
         self.records.set_len(self.bytes)
     }
 
     /// Removes the batch that contains `offset` and all later batches.
     pub(crate) fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<()> {
-        let Some(place) = self.find_offset(offset)? else { return Ok(()) };
+        let Some(location) = self.find_offset(offset)? else { return Ok(()) };
         self.offset_index.truncate_to(offset)?;
         self.time_index.truncate_to(offset)?;
         self.transaction_index.truncate_to(offset)?;
-        self.bytes = place.position;
-        self.cut_to_noted()?;
+        self.bytes = location.position;
+        self.truncate_to_tracked_size()?;
         self.bytes_since_index_entry = 0;
         self.largest = OnceLock::from(self.largest_left()?);
         if self.bytes == 0 {
@@ -155,9 +155,9 @@ impl Segment {
 
     /// Rolls back a failed append: removes the batches from `log_end` on and any partial batch, and
     /// unseals the indexes. Needs no free disk space.
-    pub(crate) fn take_back_from(&mut self, log_end: i64, config: &LogConfig) -> Result<()> {
+    pub(crate) fn roll_back_to(&mut self, log_end: i64, config: &LogConfig) -> Result<()> {
         self.truncate_to(log_end, self.created_ms)?;
-        self.cut_to_noted()?;
+        self.truncate_to_tracked_size()?;
         self.transaction_index.cut_again()?;
         self.unseal(config)
     }
@@ -165,7 +165,7 @@ impl Segment {
     /// Returns true if the disk has space for `bytes` more bytes of records.
     pub(crate) fn has_disk_for(&mut self, bytes: u64) -> Result<bool> {
         let reserved = self.records.allocate(self.bytes + bytes);
-        self.cut_to_noted()?;
+        self.truncate_to_tracked_size()?;
         match reserved {
             Err(error) if error.is_out_of_room() => Ok(false),
             reserved => reserved.map(|()| true),

@@ -276,7 +276,7 @@ pub static OWN_GROUP_KEYS: &[GroupKey] = &[
 
 /// Returns true if the value enables a feature that only Ottla brokers support.
 #[must_use]
-pub fn asks_for_own_key(name: &str, value: &str) -> bool {
+pub fn enables_ottla_setting(name: &str, value: &str) -> bool {
     OWN_GROUP_KEYS.iter().any(|entry| entry.key.name == name && entry.key.asks(value))
 }
 

@@ -46,7 +46,7 @@ fn ignored_by_new_brokers(delta: &MetadataDelta) -> impl Iterator<Item = String>
         let groups = delta.next().configs.iter();
         let mut asked = groups.filter(|(resource, _)| resource.kind == ResourceType::Group).filter_map(
             |(resource, values)| {
-                let set = values.iter().find(|(key, value)| group::asks_for_own_key(key, value))?;
+                let set = values.iter().find(|(key, value)| group::enables_ottla_setting(key, value))?;
                 Some((&resource.name, set))
             },
         );

@@ -115,7 +115,7 @@ mod tests {
     use super::super::server::ServerConfig;
 
     #[test]
-    fn former_advertised_keys_count_only_in_files_of_their_time() {
+    fn legacy_advertised_settings_apply_only_in_legacy_files() {
         for (file, expected) in [
             ("listeners=PLAINTEXT://a:1\nadvertised.host.name=old", None),
             ("process.roles=broker,controller\nadvertised.port=9092", None),

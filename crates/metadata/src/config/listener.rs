@@ -39,7 +39,7 @@ impl<'a> ListenerKey<'a> {
             return Some(Self { listener, mechanism: None, entry });
         }
         let (mechanism, rest) = rest.split_once('.')?;
-        let entry = of_listeners(rest).filter(|entry| is_of_logins(entry.key.name))?;
+        let entry = of_listeners(rest).filter(|entry| is_sasl_setting(entry.key.name))?;
         Some(Self { listener, mechanism: Some(mechanism), entry })
     }
 
@@ -66,17 +66,17 @@ fn of_listeners(name: &str) -> Option<&'static BrokerKey> {
     if is_known { broker::find(name) } else { None }
 }
 
-fn is_of_logins(name: &str) -> bool {
+fn is_sasl_setting(name: &str) -> bool {
     name.starts_with("sasl.") || name == "connections.max.reauth.ms"
 }
 
 /// Returns true for a setting with a mechanism prefix but no listener prefix, such as
 /// `plain.sasl.jaas.config`.
 #[must_use]
-pub fn is_of_mechanism(name: &str) -> bool {
+pub fn has_mechanism_prefix(name: &str) -> bool {
     let mechanisms = ["plain", "scram-sha-256", "scram-sha-512", "oauthbearer"];
     let parts = name.split_once('.');
-    parts.is_some_and(|(mechanism, key)| mechanisms.contains(&mechanism) && is_of_logins(key))
+    parts.is_some_and(|(mechanism, key)| mechanisms.contains(&mechanism) && is_sasl_setting(key))
 }
 
 /// Returns true if the name has a listener prefix.
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_taken_apart() {
+    fn listener_setting_names_are_parsed() {
         let parse = |name| {
             let key = ListenerKey::parse(name)?;
             Some((key.listener, key.mechanism, key.entry.key.name))
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn nearest_value_counts() {
+    fn most_specific_value_wins() {
         let pairs = [
             ("ssl.client.auth", "none"),
             ("listener.name.external.ssl.client.auth", " required "),

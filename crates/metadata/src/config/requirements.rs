@@ -32,7 +32,7 @@ pub const GUARDS: [(&str, &str); 3] = [
 /// effective value, or `None` if it has neither a value nor a default.
 #[must_use]
 pub fn violations(value: impl Fn(&str) -> Option<String>) -> Vec<Invalid> {
-    let values = InForce { value: &value };
+    let values = EffectiveValues { value: &value };
     let mut all = Vec::new();
     all.extend(values.early_listeners());
     all.extend(values.protocols());
@@ -55,7 +55,7 @@ pub fn violations(value: impl Fn(&str) -> Option<String>) -> Vec<Invalid> {
     all
 }
 
-struct InForce<'a> {
+struct EffectiveValues<'a> {
     value: &'a dyn Fn(&str) -> Option<String>,
 }
 
@@ -69,7 +69,7 @@ fn require(holds: bool, reason: &str) -> Option<Invalid> {
     (!holds).then(|| sentence(format!("requirement failed: {reason}")))
 }
 
-impl InForce<'_> {
+impl EffectiveValues<'_> {
     fn text(&self, name: &str) -> String {
         (self.value)(name).unwrap_or_default()
     }

@@ -117,7 +117,11 @@ pub fn topic(entry: &TopicKey, own: Option<&Values>, layers: Layers<'_>) -> Vec<
 /// setting's unit. For example, if the file sets only `log.retention.hours`, the list is empty and
 /// `retention.ms` is reported as a default.
 #[must_use]
-pub fn topic_told(entry: &TopicKey, own: Option<&Values>, layers: Layers<'_>) -> Vec<Layer> {
+pub fn described_topic_layers(
+    entry: &TopicKey,
+    own: Option<&Values>,
+    layers: Layers<'_>,
+) -> Vec<Layer> {
     let [first, _, ..] = entry.synonyms else {
         let mut all = topic(entry, None, layers);
         // A setting with no broker equivalent does not list its default as a synonym.
@@ -228,7 +232,7 @@ mod tests {
             let own = values(own);
             let file = values(file);
             let layers = Layers { broker: None, cluster: None, file: &file };
-            let layers = topic_told(retention, Some(&own), layers).into_iter();
+            let layers = described_topic_layers(retention, Some(&own), layers).into_iter();
             layers
                 .map(|layer| {
                     format!(

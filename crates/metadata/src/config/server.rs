@@ -56,7 +56,7 @@ impl ServerConfig {
         let mut notices = Vec::new();
         legacy::translate(&mut given, &mut notices);
         let mut idle = Vec::new();
-        let mut without_part = Vec::new();
+        let mut unsupported_names = Vec::new();
         let mut invalid = Vec::new();
         for (name, value) in &given {
             match broker::find(name) {
@@ -66,9 +66,9 @@ impl ServerConfig {
                         idle.push(name.as_str());
                     }
                 }
-                None if absent::contains(name) => without_part.push(name.as_str()),
+                None if absent::contains(name) => unsupported_names.push(name.as_str()),
                 None if tiering::is_of_plug_in(&given, name) => {}
-                None if listener::is_of_mechanism(name) => {
+                None if listener::has_mechanism_prefix(name) => {
                     // As in Kafka, only the JAAS configuration can be set per mechanism for all
                     // listeners.
                     if !name.ends_with(".sasl.jaas.config") {
@@ -94,8 +94,8 @@ impl ServerConfig {
                 "these settings are accepted but are not needed in Ottla: {names}"
             )));
         }
-        if !without_part.is_empty() {
-            let names = without_part.join(", ");
+        if !unsupported_names.is_empty() {
+            let names = unsupported_names.join(", ");
             notices.push(Notice::Warn(format!(
                 "these Apache Kafka settings have no effect in this version of Ottla: {names}"
             )));
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_canonical_in_force_and_kept_as_written() {
+    fn effective_values_are_canonical_and_originals_are_kept() {
         let file = "num.partitions=+03  \nauto.create.topics.enable=FALSE \nlog.dirs=/a , /b,/a\n";
         let (config, notices) = ServerConfig::new(parse(file)).expect("valid");
         let warning = "log.dirs has items twice, which count once: log.dirs=/a,/b";

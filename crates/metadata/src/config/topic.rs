@@ -21,12 +21,12 @@ pub enum Unit {
 
 /// Returns the topic settings that also exist in Kafka, in the order that its tools list them.
 pub fn kafka_names() -> impl Iterator<Item = &'static str> {
-    told_of(None).map(|entry| entry.key.name).filter(|name| !name.starts_with("ottla."))
+    described_keys(None).map(|entry| entry.key.name).filter(|name| !name.starts_with("ottla."))
 }
 
 /// Returns the settings that DescribeConfigs lists for a topic with these overrides. Iceberg
 /// settings, diskless settings and settings with no default are listed only if they are set.
-pub fn told_of(own: Option<&Values>) -> impl Iterator<Item = &'static TopicKey> {
+pub fn described_keys(own: Option<&Values>) -> impl Iterator<Item = &'static TopicKey> {
     TOPIC_KEYS.iter().filter(move |entry| {
         let is_of = |feature| entry.key.name.starts_with(feature);
         let is_always =

@@ -43,8 +43,8 @@ fn deltas_name_what_their_records_changed() {
         .map(|(id, change)| (*id, change.fate, change.partitions.clone()))
         .collect();
     let expected = vec![
-        (new, TopicFate::Created, BTreeSet::from([0])),
-        (TOPIC, TopicFate::Changed, BTreeSet::from([1])),
+        (new, TopicChangeKind::Created, BTreeSet::from([0])),
+        (TOPIC, TopicChangeKind::Changed, BTreeSet::from([1])),
     ];
     assert_eq!(fates, expected);
     assert_eq!(changes.configs, BTreeSet::from([ConfigResource::topic("c")]));
@@ -72,7 +72,7 @@ fn topics_created_and_deleted_within_a_delta_leave_no_change() {
 }
 
 #[test]
-fn topics_created_again_have_a_change_of_their_own() {
+fn recreated_topics_have_a_separate_change() {
     let base = image_of(&everything());
     let new = Uuid::from_halves(6, 6);
     let delta = delta_of(&base, &[remove(TOPIC), topic("b", new), partition(new, 0, &[1])]);
@@ -82,7 +82,10 @@ fn topics_created_again_have_a_change_of_their_own() {
         .iter()
         .map(|(id, change)| (*id, change.fate, &*change.name))
         .collect();
-    assert_eq!(fates, [(new, TopicFate::Created, "b"), (TOPIC, TopicFate::Deleted, "b")]);
+    assert_eq!(
+        fates,
+        [(new, TopicChangeKind::Created, "b"), (TOPIC, TopicChangeKind::Deleted, "b")]
+    );
     assert_eq!(delta.changes().configs, BTreeSet::from([ConfigResource::topic("b")]));
     assert_eq!(delta.next().topics.id_of("b"), Some(new));
 }
@@ -150,7 +153,11 @@ fn snapshots_replace_the_image() {
     let delta = replayer.snapshot(&records, at(99)).expect("the records fit");
     assert_eq!(replayer.image().provenance, at(99));
     assert_eq!(replayer.image().topics.len(), 1);
-    let fates: Vec<TopicFate> = delta.changes().topics.values().map(|change| change.fate).collect();
-    assert_eq!(fates, [TopicFate::Deleted, TopicFate::Created, TopicFate::Deleted]);
+    let fates: Vec<TopicChangeKind> =
+        delta.changes().topics.values().map(|change| change.fate).collect();
+    assert_eq!(
+        fates,
+        [TopicChangeKind::Deleted, TopicChangeKind::Created, TopicChangeKind::Deleted]
+    );
     assert!(delta.changes().features && delta.changes().acls);
 }

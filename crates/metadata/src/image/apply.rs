@@ -38,7 +38,7 @@ pub enum ApplyError {
     #[error("{record} has unknown value {value} in {field}")]
     UnknownValue { record: &'static str, field: &'static str, value: i64 },
     #[error("producer ids must increase, but {next} follows {current}")]
-    ProducerIdsGoBack { current: i64, next: i64 },
+    ProducerIdsNotIncreasing { current: i64, next: i64 },
 }
 
 impl MetadataImage {
@@ -265,7 +265,7 @@ impl MetadataImage {
         let current = self.next_producer_id;
         let next = record.next_producer_id;
         if next <= current && !(next == 0 && current == 0) {
-            return Err(ApplyError::ProducerIdsGoBack { current, next });
+            return Err(ApplyError::ProducerIdsNotIncreasing { current, next });
         }
         self.next_producer_id = next;
         Ok(())

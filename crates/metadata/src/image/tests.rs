@@ -295,7 +295,7 @@ fn records_that_do_not_fit_leave_the_image_unchanged() {
         ),
         (
             ProducerIdsRecord { next_producer_id: 1000, ..Default::default() }.into(),
-            ApplyError::ProducerIdsGoBack { current: 1000, next: 1000 },
+            ApplyError::ProducerIdsNotIncreasing { current: 1000, next: 1000 },
         ),
     ];
     for (record, error) in cases {

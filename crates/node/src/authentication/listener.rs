@@ -8,7 +8,7 @@ use ottla_tls::ServerTls;
 use super::login_counts::LoginCounts;
 use super::logins::{LoginParts, Logins};
 use super::protocol::SecurityProtocol;
-use super::store_watch::{AT_RUN_TIME, StoreWatch};
+use super::store_watch::{DYNAMIC_TLS_SETTINGS, StoreWatch};
 use crate::error::StartError;
 use crate::network::Endpoint;
 
@@ -116,7 +116,7 @@ impl ListenerAuthentication {
 /// Returns true for listener settings that can be updated dynamically.
 fn may_change(key: &str) -> bool {
     let of_connections = ["max.connections", "max.connection.creation.rate", "num.network.threads"];
-    AT_RUN_TIME.contains(&key) || of_connections.contains(&key)
+    DYNAMIC_TLS_SETTINGS.contains(&key) || of_connections.contains(&key)
 }
 
 /// Looks up a TLS setting. A `SASL_SSL` listener requests client certificates only if

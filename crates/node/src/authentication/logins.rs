@@ -20,7 +20,7 @@ use super::token_keys::TokenCheck;
 use crate::error::StartError;
 
 /// Maximum number of characters logged of the reason for rejecting a token.
-const REASON_LETTERS_MAX: usize = 200;
+const REASON_CHARS_MAX: usize = 200;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 
@@ -169,7 +169,7 @@ impl Accounts for Logins {
         if let Err(error) = &checked {
             // Log the reason, which the response omits. The client controls parts of it, so limit
             // its length.
-            let reason: String = error.to_string().chars().take(REASON_LETTERS_MAX).collect();
+            let reason: String = error.to_string().chars().take(REASON_CHARS_MAX).collect();
             tracing::info!(reason, "token rejected");
         }
         checked

@@ -6,7 +6,7 @@ use ottla_tls::TlsError;
 use parking_lot::Mutex;
 
 /// TLS settings that can be updated dynamically.
-pub(super) const AT_RUN_TIME: [&str; 10] = [
+pub(super) const DYNAMIC_TLS_SETTINGS: [&str; 10] = [
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
     "ssl.keystore.key",
@@ -31,12 +31,12 @@ struct Seen {
 impl StoreWatch {
     /// Tracks stores that were loaded with `values`.
     pub(super) fn new(values: &ListenerValues<'_>) -> Self {
-        Self(Mutex::new(Seen { values: at_run_time(values), refusal: None }))
+        Self(Mutex::new(Seen { values: dynamic_tls_values(values), refusal: None }))
     }
 
     /// Returns true if the last load attempt used these settings.
     pub(super) fn has_seen(&self, values: &ListenerValues<'_>) -> bool {
-        self.0.lock().values == at_run_time(values)
+        self.0.lock().values == dynamic_tls_values(values)
     }
 
     /// Reloads the stores if their settings or files have changed. `purpose` describes their use in
@@ -51,7 +51,7 @@ impl StoreWatch {
         reload: impl FnOnce() -> Result<(), TlsError>,
     ) -> Option<String> {
         let mut seen = self.0.lock();
-        let wanted = at_run_time(values);
+        let wanted = dynamic_tls_values(values);
         let has_new_values = wanted != seen.values;
         if !has_new_values && !has_changed_files() {
             return seen.refusal.clone();
@@ -81,6 +81,6 @@ impl StoreWatch {
     }
 }
 
-fn at_run_time(values: &ListenerValues<'_>) -> Vec<Option<String>> {
-    AT_RUN_TIME.iter().map(|key| values.text(key)).collect()
+fn dynamic_tls_values(values: &ListenerValues<'_>) -> Vec<Option<String>> {
+    DYNAMIC_TLS_SETTINGS.iter().map(|key| values.text(key)).collect()
 }

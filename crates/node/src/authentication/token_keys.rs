@@ -167,13 +167,13 @@ impl Keys {
 /// The location of a key set and its refresh schedule.
 struct KeySource {
     url: String,
-    place: Place,
+    place: KeyLocation,
     refresh: Duration,
     pause_min: Duration,
     pause_max: Duration,
 }
 
-enum Place {
+enum KeyLocation {
     File(PathBuf, Arc<dyn Disk>),
     Http(Endpoint),
 }
@@ -192,12 +192,14 @@ impl KeySource {
         let place = match url.strip_prefix("file:") {
             // `file:/path` and `file:///path` are the same.
             Some(path) => {
-                Place::File(path.strip_prefix("//").unwrap_or(path).into(), Arc::clone(disk))
+                KeyLocation::File(path.strip_prefix("//").unwrap_or(path).into(), Arc::clone(disk))
             }
             None => {
                 let tls = || ClientTls::load(&value).map_err(|error| error.to_string());
                 let endpoint = Endpoint::new(&url, tls, FETCH_TIMEOUT, FETCH_TIMEOUT);
-                Place::Http(endpoint.map_err(|error| JaasError(format!("{URL}={url}: {error}")))?)
+                KeyLocation::Http(
+                    endpoint.map_err(|error| JaasError(format!("{URL}={url}: {error}")))?,
+                )
             }
         };
         let millis = |name: &str| {
@@ -216,7 +218,7 @@ impl KeySource {
 
     async fn fetch(&self) -> Result<KeySet, String> {
         let text = match &self.place {
-            Place::File(path, disk) => {
+            KeyLocation::File(path, disk) => {
                 let path = path.clone();
                 let disk = Arc::clone(disk);
                 let reading = move || read_file(disk.as_ref(), &path, FILE_BYTES_MAX);
@@ -225,7 +227,7 @@ impl KeySource {
                 String::from_utf8(bytes.map_err(|error| error.to_string())?)
                     .map_err(|_| "the file is not valid UTF-8".to_owned())?
             }
-            Place::Http(endpoint) => {
+            KeyLocation::Http(endpoint) => {
                 let response = endpoint.get().await?;
                 if !response.status().is_success() {
                     return Err(format!("the server answered {}", response.status()));

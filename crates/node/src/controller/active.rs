@@ -20,7 +20,7 @@ use crate::metadata_log::log::encode_batch;
 use crate::metadata_log::{LogError, Now, Publisher};
 
 /// A commit or an iteration of the quorum thread that takes longer than this counts as a stall.
-pub(crate) const HICCUP_MS: i64 = 500;
+pub(crate) const STALL_MS: i64 = 500;
 
 /// Grace period after a stall during which no broker session expires, because heartbeats or their
 /// responses were delayed too.
@@ -49,17 +49,17 @@ pub(crate) struct ActiveController {
     uncommitted: VecDeque<UncommittedBatch>,
     /// End offset of the activation records.
     activated_at: Option<i64>,
-    hiccups: Option<Hiccups>,
+    stalls: Option<Stalls>,
 }
 
 /// A series of stalls in quick succession, in monotonic time.
 #[derive(Clone, Copy, Debug)]
-struct Hiccups {
+struct Stalls {
     first: i64,
     last: i64,
 }
 
-impl Hiccups {
+impl Stalls {
     /// Extends the series with a stall at `now`, or starts a new series.
     fn and(row: Option<Self>, now: i64) -> Self {
         let row = row.filter(|row| now - row.last <= 2 * CATCHING_UP_MS);
@@ -106,13 +106,13 @@ impl ActiveController {
             batches: Vec::new(),
             uncommitted: VecDeque::new(),
             activated_at: None,
-            hiccups: None,
+            stalls: None,
         }
     }
 
     /// Records a stall of this thread or of the disks of a majority of voters.
-    pub fn note_hiccup(&mut self, now: Now) {
-        self.hiccups = Some(Hiccups::and(self.hiccups, now.steady_ms));
+    pub fn record_stall(&mut self, now: Now) {
+        self.stalls = Some(Stalls::and(self.stalls, now.steady_ms));
     }
 
     /// Activates the controller: writes the bootstrap records if the log is empty, and gives every
@@ -136,12 +136,12 @@ impl ActiveController {
 
     /// Updates the log end offset and the committed offset, which also advance when Raft appends
     /// control records.
-    pub fn go_on_from(&mut self, position: AppendPosition, committed: i64) {
+    pub fn advance_offsets(&mut self, position: AppendPosition, committed: i64) {
         if position.offset > self.end {
             self.runner.passed_over(position.offset);
             self.end = position.offset;
         }
-        self.answer_before(committed);
+        self.respond_before(committed);
     }
 
     /// Processes a request.
@@ -171,8 +171,8 @@ impl ActiveController {
     /// See [`ActiveController::decide`].
     pub fn expire(&mut self, now: Now) -> Result<(), LogError> {
         let oldest = self.uncommitted.front();
-        if oldest.is_some_and(|batch| now.steady_ms - batch.decided_ms > HICCUP_MS) {
-            self.note_hiccup(now);
+        if oldest.is_some_and(|batch| now.steady_ms - batch.decided_ms > STALL_MS) {
+            self.record_stall(now);
         }
         if self.next_deadline().is_none_or(|at| at > now.steady_ms) {
             return Ok(());
@@ -185,7 +185,7 @@ impl ActiveController {
     /// Returns the next monotonic time at which [`ActiveController::expire`] has work to do.
     pub fn next_deadline(&self) -> Option<i64> {
         let next = self.runner.next_deadline().filter(|_| self.has_begun());
-        let catching_up_until = self.hiccups.map_or(i64::MIN, Hiccups::catching_up_until);
+        let catching_up_until = self.stalls.map_or(i64::MIN, Stalls::catching_up_until);
         next.map(|at| at.max(catching_up_until))
     }
 
@@ -222,7 +222,7 @@ impl ActiveController {
     }
 
     /// Responds to the requests whose records are committed.
-    pub fn answer_before(&mut self, end: i64) {
+    pub fn respond_before(&mut self, end: i64) {
         let answers = self.runner.committed(end);
         self.answer(answers);
     }
@@ -300,7 +300,7 @@ mod tests {
         assert_eq!(offsets(&first), [(4, 1)]);
         let end = active.end;
         // Raft appends a control record for a new voter.
-        active.go_on_from(AppendPosition { epoch: 4, offset: end + 1 }, 1);
+        active.advance_offsets(AppendPosition { epoch: 4, offset: end + 1 }, 1);
         let (caller, mut answered) = oneshot::channel();
         let topic = CreatableTopic { name: "t".to_owned(), ..CreatableTopic::default() };
         let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
@@ -310,9 +310,9 @@ mod tests {
         let published = active.publish_before(end, &mut publisher).expect("records that fit");
         assert_eq!(published, first.len() as u64);
         assert_eq!(publisher.image().provenance.offset, end - 1);
-        active.answer_before(end);
+        active.respond_before(end);
         assert!(active.is_active(end) && answered.try_recv().is_err(), "it saw a later record");
-        active.answer_before(end + 1);
+        active.respond_before(end + 1);
         let answer = answered.try_recv().expect("answered").expect("decided").into_body();
         assert!(matches!(answer, Some(ResponseBody::CreateTopics(_))));
     }
@@ -331,7 +331,7 @@ mod tests {
         // Even if every commit is slow, the grace period eventually ends.
         let mut now = late;
         while active.take_batches().is_none() {
-            now.steady_ms += HICCUP_MS;
+            now.steady_ms += STALL_MS;
             active.expire(now).expect("encoded");
         }
         assert_eq!(now.steady_ms, late.steady_ms + CATCHING_UP_MAX_MS);

@@ -18,7 +18,7 @@ const UPGRADE: i8 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Upgrade {
     pub level: i16,
-    pub is_only_checked: bool,
+    pub is_validate_only: bool,
 }
 
 /// Removes the upgrade from the request and returns it. Any other change to `kraft.version` is left
@@ -37,7 +37,7 @@ pub(crate) fn take_upgrade(request: &mut Request, current: i16) -> Option<Upgrad
     };
     let at = wanted.feature_updates.iter().position(is_upgrade)?;
     let level = wanted.feature_updates.remove(at).max_version_level;
-    Some(Upgrade { level, is_only_checked: wanted.validate_only })
+    Some(Upgrade { level, is_validate_only: wanted.validate_only })
 }
 
 /// Builds the response for an upgrade that the quorum cannot perform.
@@ -77,7 +77,7 @@ mod tests {
             other => panic!("{other:?}"),
         };
         let mut wanted = request(1);
-        let upgrade = Upgrade { level: 1, is_only_checked: false };
+        let upgrade = Upgrade { level: 1, is_validate_only: false };
         assert_eq!(take_upgrade(&mut wanted, 0), Some(upgrade));
         assert_eq!(names(wanted), ["group.version"]);
         for (level, current) in [(1, 1), (0, 1), (9, 0)] {

@@ -35,7 +35,7 @@ const SHUTDOWN_PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// How long a broker stays fenced after a disk was full, since the disk would otherwise fill up
 /// again immediately.
-const ROOM_HOLD: Duration = Duration::from_secs(5);
+const DISK_FULL_HOLD: Duration = Duration::from_secs(5);
 
 /// How long a broker waits for an active controller during shutdown.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,7 +46,7 @@ const REGISTRATION_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// Retry timeouts for a starting broker.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct RetryTimeouts {
     /// Applies while no controller is active.
     pub for_controller: Duration,
     /// Applies while the broker ID is still considered in use: a process that was just killed still
@@ -55,7 +55,7 @@ pub struct Patience {
     pub for_id: Duration,
 }
 
-impl Patience {
+impl RetryTimeouts {
     /// Returns how long a starting broker retries a request that fails with `code`.
     fn for_error(self, code: ErrorCode) -> Duration {
         match code {
@@ -75,13 +75,13 @@ pub struct BrokerRegistration {
     /// Offset up to which the broker has read the metadata log; part of each heartbeat.
     metadata_offset: Mutex<i64>,
     partitions: Arc<ReplicaManager>,
-    patience: Patience,
+    retry_timeouts: RetryTimeouts,
     /// True once the broker may be elected: its logs are open, and lost replicas are reported.
     is_ready: AtomicBool,
     /// True once the controller has unfenced the broker for the first time.
     has_started: AtomicBool,
     /// When the broker stops asking to be fenced for lack of disk space.
-    without_room_until: Mutex<Option<Instant>>,
+    disk_full_until: Mutex<Option<Instant>>,
     /// The failing background jobs in the controller's last heartbeat response.
     controller_jobs: Mutex<Vec<JobFailure>>,
 }
@@ -104,7 +104,7 @@ impl BrokerRegistration {
         controller: Arc<dyn ControllerChannel>,
         partitions: Arc<ReplicaManager>,
         request: BrokerRegistrationRequest,
-        patience: Patience,
+        retry_timeouts: RetryTimeouts,
     ) -> Result<Self, StartError> {
         let begun = Instant::now();
         let node_id = request.broker_id;
@@ -137,7 +137,7 @@ impl BrokerRegistration {
                 Ok(_) => ErrorCode::UnknownServerError,
                 Err(code) => code,
             };
-            if begun.elapsed() + pause > patience.for_error(code) {
+            if begun.elapsed() + pause > retry_timeouts.for_error(code) {
                 return Err(refused(code));
             }
             tracing::info!(code = code.name(), "not registered yet, will retry");
@@ -150,10 +150,10 @@ impl BrokerRegistration {
             epoch,
             metadata_offset: Mutex::new(epoch),
             partitions,
-            patience,
+            retry_timeouts,
             is_ready: AtomicBool::new(false),
             has_started: AtomicBool::new(false),
-            without_room_until: Mutex::default(),
+            disk_full_until: Mutex::default(),
             controller_jobs: Mutex::default(),
         })
     }
@@ -232,7 +232,7 @@ impl BrokerRegistration {
                     return Ok(());
                 }
                 Ok(_) => tokio::time::sleep(FAST_HEARTBEAT_INTERVAL).await,
-                Err(code) if begun.elapsed() < self.patience.for_error(code) => {
+                Err(code) if begun.elapsed() < self.retry_timeouts.for_error(code) => {
                     tokio::time::sleep(FAST_HEARTBEAT_INTERVAL).await;
                 }
                 Err(code) => {
@@ -284,14 +284,14 @@ impl BrokerRegistration {
 
     /// Returns true while a disk is full and other brokers can take over. This broker then asks to
     /// be fenced, so that other brokers lead its partitions and commits do not wait for it.
-    fn is_fenced_for_room(&self) -> bool {
+    fn is_fenced_for_full_disk(&self) -> bool {
         if !self.has_started.load(Ordering::Acquire) {
             return false;
         }
         let now = Instant::now();
-        let mut until = self.without_room_until.lock();
+        let mut until = self.disk_full_until.lock();
         if self.partitions.is_replaceable_while_full() {
-            if until.replace(now + ROOM_HOLD).is_none() {
+            if until.replace(now + DISK_FULL_HOLD).is_none() {
                 tracing::warn!(
                     "a disk is full: this broker asks to be fenced, so that other brokers lead \
                      its partitions until space is available"
@@ -325,7 +325,7 @@ impl BrokerRegistration {
             broker_epoch: self.epoch,
             current_metadata_offset,
             want_shut_down,
-            want_fence: !want_shut_down && self.is_fenced_for_room(),
+            want_fence: !want_shut_down && self.is_fenced_for_full_disk(),
             offline_log_dirs: self.partitions.offline_directory_ids(),
             cordoned_log_dirs: Some(self.partitions.cordoned_directory_ids()),
             unknown_tagged_fields: vec![JobFailures::question()],
@@ -424,9 +424,9 @@ mod tests {
     #[test]
     fn broker_with_its_own_controller_retries_timeouts_but_not_rejections() {
         let timeout = Duration::from_secs(60);
-        let patience = Patience { for_controller: Duration::ZERO, for_id: timeout };
-        assert_eq!(patience.for_error(ErrorCode::RequestTimedOut), timeout);
-        assert_eq!(patience.for_error(ErrorCode::NotController), Duration::ZERO);
-        assert_eq!(patience.for_error(ErrorCode::StaleBrokerEpoch), Duration::ZERO);
+        let retry_timeouts = RetryTimeouts { for_controller: Duration::ZERO, for_id: timeout };
+        assert_eq!(retry_timeouts.for_error(ErrorCode::RequestTimedOut), timeout);
+        assert_eq!(retry_timeouts.for_error(ErrorCode::NotController), Duration::ZERO);
+        assert_eq!(retry_timeouts.for_error(ErrorCode::StaleBrokerEpoch), Duration::ZERO);
     }
 }

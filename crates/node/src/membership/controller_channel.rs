@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use ottla_broker::{ControllerAnswer, ControllerChannel, Requester};
+use ottla_broker::{ControllerChannel, ControllerFuture, Requester};
 use ottla_connection::{Connection, ConnectionOptions, Error, Network, Security};
 use ottla_wire::api::Request;
 use ottla_wire::messages::{ApiVersionsResponse, EnvelopeRequest, RequestBody, ResponseBody};
@@ -27,7 +27,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long to keep waiting for a controller after it has been replaced, since its response may be
 /// in flight.
-const LAST_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The channel to the active controller.
 pub struct ActiveControllerChannel {
@@ -119,7 +119,7 @@ impl ActiveControllerChannel {
         forwarded: Option<Forwarded>,
     ) -> Result<ResponseBody, ErrorCode> {
         let api = request.api_key();
-        let (slot, wait_max) = self.way(api);
+        let (slot, wait_max) = self.route_for(api);
         let deadline = Instant::now() + wait_max;
         let is_last =
             matches!(&request, RequestBody::BrokerHeartbeat(request) if request.want_shut_down);
@@ -197,7 +197,7 @@ impl ActiveControllerChannel {
         }
     }
 
-    fn way(&self, api: ApiKey) -> (&Slot, Duration) {
+    fn route_for(&self, api: ApiKey) -> (&Slot, Duration) {
         match api {
             ApiKey::BrokerRegistration | ApiKey::BrokerHeartbeat => {
                 (&self.connections.heartbeats, self.heartbeat_timeout)
@@ -226,7 +226,7 @@ impl ActiveControllerChannel {
         if replaced.await.is_err() {
             std::future::pending::<()>().await;
         }
-        tokio::time::sleep(LAST_ANSWER_TIMEOUT).await;
+        tokio::time::sleep(LAST_RESPONSE_TIMEOUT).await;
     }
 
     /// Waits until the quorum has lost its majority.
@@ -269,7 +269,7 @@ impl ControllerChannel for ActiveControllerChannel {
         request: RequestBody,
         version: i16,
         requester: Requester<'_>,
-    ) -> ControllerAnswer<'_> {
+    ) -> ControllerFuture<'_> {
         let forwarded = if requester.is_node {
             None
         } else {

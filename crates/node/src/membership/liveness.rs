@@ -27,7 +27,7 @@ use ottla_wire::messages::{BrokerHeartbeatRequest, RequestBody};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use self::listeners::{Sign, connection_to, ended, gives};
+use self::listeners::{Sign, connection_to, ended, passes_probe};
 use crate::quorum::QuorumHandle;
 
 /// Initial and maximum backoff between probes of a broker whose connection has closed. Its
@@ -36,7 +36,7 @@ const CHECK_PAUSE: Duration = Duration::from_millis(20);
 const CHECK_PAUSE_MAX: Duration = Duration::from_millis(320);
 
 /// Probe timeout for the previous controller's broker, which has already been silent for a while.
-const SHORT_ANSWER_TIMEOUT: Duration = Duration::from_millis(250);
+const SHORT_PROBE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Minimum heartbeat silence before a broker is probed (more if its heartbeat interval is long),
 /// and the probe timeout. A machine that is merely busy responds within the timeout.
@@ -181,7 +181,7 @@ impl Liveness {
         // network, in which case it can rely only on the broker's session.
         let is_within_reach = image.broker(self.node_id).is_some()
             || match image.broker(broker) {
-                Some(known) => gives(known, Sign::Answer(ANSWER_TIMEOUT)).await,
+                Some(known) => passes_probe(known, Sign::Answer(ANSWER_TIMEOUT)).await,
                 None => false,
             };
         while is_within_reach && self.is_active() {
@@ -219,12 +219,12 @@ impl Liveness {
     fn lost(self: &Arc<Self>, broker: i32, pulse: &mut Pulse, link: Link) {
         if pulse.link == link {
             pulse.is_closed = true;
-            tokio::spawn(Arc::clone(self).look_after(broker, *pulse));
+            tokio::spawn(Arc::clone(self).probe_after_close(broker, *pulse));
         }
     }
 
     /// Checks the listeners of a broker whose connection has closed, until it is fenced or sends a heartbeat.
-    async fn look_after(self: Arc<Self>, broker: i32, pulse: Pulse) {
+    async fn probe_after_close(self: Arc<Self>, broker: i32, pulse: Pulse) {
         let mut pause = CHECK_PAUSE;
         while self.is_active() && self.pulse(broker, pulse.link) == Some(pulse) {
             if self.fence_unless(broker, Some(Sign::Connection)).await {
@@ -246,7 +246,7 @@ impl Liveness {
                 Some(controller) if controller.id != self.node_id => former = Some(controller.id),
                 Some(controller) if led_epoch != Some(controller.epoch) => {
                     led_epoch = Some(controller.epoch);
-                    self.look_at_all(controller.epoch, former.take());
+                    self.probe_all(controller.epoch, former.take());
                 }
                 _ => {}
             }
@@ -256,12 +256,12 @@ impl Liveness {
         }
     }
 
-    fn look_at_all(self: &Arc<Self>, epoch: i32, former: Option<i32>) {
+    fn probe_all(self: &Arc<Self>, epoch: i32, former: Option<i32>) {
         let image = self.quorum.image();
         let others = image.brokers.values().filter(|broker| broker.id != self.node_id);
         for broker in others.filter(|broker| !broker.fenced).map(|broker| broker.id) {
             let sign = if Some(broker) == former {
-                Sign::Answer(SHORT_ANSWER_TIMEOUT)
+                Sign::Answer(SHORT_PROBE_TIMEOUT)
             } else {
                 Sign::Connection
             };
@@ -296,7 +296,7 @@ impl Liveness {
         let image = self.quorum.image();
         let Some(known) = image.broker(broker).filter(|known| !known.fenced) else { return true };
         if let Some(sign) = sign
-            && gives(known, sign).await
+            && passes_probe(known, sign).await
         {
             return false;
         }

@@ -26,7 +26,7 @@ pub(crate) mod registration;
 mod roles;
 
 pub(crate) use admission::check_cluster;
-pub(crate) use broker_registration::{BrokerRegistration, Heartbeats, Patience};
+pub(crate) use broker_registration::{BrokerRegistration, Heartbeats, RetryTimeouts};
 pub(crate) use controller_channel::ActiveControllerChannel;
 pub(crate) use controller_registration::keep_registered;
 pub(crate) use in_sync_changes::InSyncChanges;

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn node_is_by_itself_unless_the_configuration_names_others() {
+    fn node_is_standalone_unless_other_nodes_are_configured() {
         let listeners = "listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093\n\
                          controller.listener.names=CONTROLLER\n";
         for (quorum, is_by_itself) in [

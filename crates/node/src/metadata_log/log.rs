@@ -71,7 +71,7 @@ impl LogError {
     /// Classifies a write failure as retriable or fatal.
     fn of(error: &ottla_log::Error) -> Self {
         let detail = error.to_string();
-        if error.blames_disk() { Self::Broken(detail) } else { Self::Write(detail) }
+        if error.is_disk_failure() { Self::Broken(detail) } else { Self::Write(detail) }
     }
 }
 

@@ -55,7 +55,7 @@ impl Budget {
     }
 
     /// Returns true while any connection is waiting for memory.
-    pub fn is_wanted(&self) -> bool {
+    pub fn has_waiters(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
@@ -87,12 +87,12 @@ mod tests {
         let budget = Budget::new(10 * 1024);
         let Poll::Ready(first) = poll(pin!(budget.take(8 * 1024))) else { panic!("fits") };
         let mut second = pin!(budget.take(4 * 1024));
-        assert!(!budget.is_wanted());
+        assert!(!budget.has_waiters());
         assert!(poll(second.as_mut()).is_pending());
-        assert!(budget.is_wanted());
+        assert!(budget.has_waiters());
         drop(first);
         assert!(poll(second.as_mut()).is_ready());
-        assert!(!budget.is_wanted());
+        assert!(!budget.has_waiters());
     }
 
     #[test]

@@ -234,7 +234,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
             let _ = stopping.wait_for(|stopping| *stopping).await;
         };
         let waiting = pin!(timeout(left, stopped));
-        if self.pipeline.beside(waiting).await?.is_ok() {
+        if self.pipeline.write_while(waiting).await?.is_ok() {
             return Err(Disconnect::End(End::Closed));
         }
         self.inbox.quiet_from(Instant::now());
@@ -247,14 +247,14 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
                 self.inbox.read(&mut self.reading).await?
             } else {
                 let reading = pin!(self.inbox.read(&mut self.reading));
-                self.pipeline.beside(reading).await??
+                self.pipeline.write_while(reading).await??
             };
-            let left_at = self.pipeline.left_at();
+            let last_sent_at = self.pipeline.last_sent_at();
             match next {
                 Next::Bytes => return Ok(()),
                 // A client that waits for a response is not idle.
                 Next::Idle if !self.pipeline.is_clear() => self.inbox.quiet_from(Instant::now()),
-                Next::Idle if let Some(at) = left_at => self.inbox.quiet_from(at),
+                Next::Idle if let Some(at) = last_sent_at => self.inbox.quiet_from(at),
                 next => return Err(end(next, 0)),
             }
         }
@@ -325,7 +325,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         self.pipeline.write().await?;
         let budget = holds_room.then_some(&self.limits.budget);
         let filling = pin!(self.inbox.fill(&mut self.reading, needed, budget));
-        let filled = self.pipeline.beside(filling).await??;
+        let filled = self.pipeline.write_while(filling).await??;
         filled.map_err(|next| end(next, length))
     }
 
@@ -337,7 +337,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
             return Ok(share);
         }
         self.pipeline.write().await?;
-        self.pipeline.beside(taking).await
+        self.pipeline.write_while(taking).await
     }
 
     /// Waits for the response to a request while writing earlier responses. If the node shuts down
@@ -358,7 +358,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         }
         self.pipeline.write().await?;
         if !FETCHES.contains(&api) {
-            return self.pipeline.beside(handling).await;
+            return self.pipeline.write_while(handling).await;
         }
         let mut stopping = self.limits.stopping.clone();
         tokio::select! {

@@ -35,14 +35,14 @@ struct State {
     rates: quota::ConnectionRates,
     has_node_limits: bool,
     has_address_limits: bool,
-    held_back: HashMap<String, HeldBack>,
+    held_back: HashMap<String, ThrottleTimes>,
     /// Addresses of hosts with a quota.
     hosts: HashMap<String, Vec<IpAddr>>,
 }
 
 /// Total time that connections on one listener were throttled.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct HeldBack {
+pub(crate) struct ThrottleTimes {
     /// Throttle time due to the node and listener limits.
     pub served_ms: i64,
     /// Throttle time due to per-IP limits.
@@ -120,7 +120,7 @@ impl ConnectionRates {
     }
 
     /// Returns the throttle times of listeners that have throttled connections.
-    pub fn held_back(&self) -> Vec<(String, HeldBack)> {
+    pub fn held_back(&self) -> Vec<(String, ThrottleTimes)> {
         let state = self.state.lock();
         state.held_back.iter().map(|(listener, time)| (listener.clone(), *time)).collect()
     }

@@ -118,7 +118,7 @@ impl Inbox {
             }
             if paced.0.elapsed() >= PACE {
                 let is_slow = self.buffer.len() - paced.1 < PACE_BYTES;
-                if is_slow && budget.is_some_and(Budget::is_wanted) {
+                if is_slow && budget.is_some_and(Budget::has_waiters) {
                     return Ok(Err(Next::Slow));
                 }
                 paced = (Instant::now(), self.buffer.len());

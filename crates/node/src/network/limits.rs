@@ -58,11 +58,11 @@ struct State {
 #[derive(Debug, PartialEq)]
 struct CountSettings {
     most: usize,
-    most_per_address: usize,
+    max_per_address: usize,
     /// A comma-separated list of `host:count` entries.
     overrides: String,
     /// In the same order as the listener names.
-    most_per_listener: Vec<usize>,
+    max_per_listener: Vec<usize>,
 }
 
 impl CountSettings {
@@ -73,9 +73,9 @@ impl CountSettings {
         let of_listener = |listener: ListenerValues<'_>| count(listener.text(COUNT));
         Self {
             most: count(values.text(COUNT)),
-            most_per_address: count(values.text("max.connections.per.ip")),
+            max_per_address: count(values.text("max.connections.per.ip")),
             overrides: values.text("max.connections.per.ip.overrides").unwrap_or_default(),
-            most_per_listener: names
+            max_per_listener: names
                 .all
                 .iter()
                 .map(|name| of_listener(values.listener(name)))
@@ -157,13 +157,13 @@ impl Limits {
     /// Waits until the listener can accept another connection.
     pub async fn room(&self, listener: &str) {
         let place = self.place(listener);
-        let is_free_of_total = self.is_for_brokers(listener);
+        let is_exempt_from_total = self.is_for_brokers(listener);
         loop {
             let changed = self.changed.notified();
             {
                 let State { settings, total, by_listener, .. } = &*self.state.lock();
-                let has_own = by_listener[place] < settings.most_per_listener[place];
-                if has_own && (is_free_of_total || *total < settings.most) {
+                let has_own = by_listener[place] < settings.max_per_listener[place];
+                if has_own && (is_exempt_from_total || *total < settings.most) {
                     return;
                 }
             }
@@ -177,7 +177,7 @@ impl Limits {
     pub fn enter(self: &Arc<Self>, listener: &str, address: IpAddr) -> Option<ConnectionPermit> {
         let listener = self.place(listener);
         let mut state = self.state.lock();
-        let most = *state.overrides.get(&address).unwrap_or(&state.settings.most_per_address);
+        let most = *state.overrides.get(&address).unwrap_or(&state.settings.max_per_address);
         let count = state.by_address.entry(address).or_default();
         if *count >= most {
             if *count == 0 {

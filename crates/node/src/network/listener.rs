@@ -86,13 +86,13 @@ impl Bound {
             Ok((listener, port))
         });
         let (listener, port) =
-            bound.map_err(|error| failed(&error).hint(remedy(&endpoint, &error)))?;
+            bound.map_err(|error| failed(&error).hint(bind_hint(&endpoint, &error)))?;
         Ok(Self { endpoint, is_controller, port, listener })
     }
 }
 
 /// Returns a hint for a bind failure.
-fn remedy(endpoint: &Endpoint, error: &std::io::Error) -> String {
+fn bind_hint(endpoint: &Endpoint, error: &std::io::Error) -> String {
     let Endpoint { name, host, port, .. } = endpoint;
     let host = if host.is_empty() { "localhost" } else { host.as_str() };
     let cause = match error.kind() {

@@ -39,7 +39,7 @@ pub(super) struct Login {
 }
 
 /// The action to take for a SASL request.
-enum LoginAnswer {
+enum LoginAction {
     /// Send this response frame.
     Respond(Bytes),
     /// Send this response frame after a delay, then close the connection for the given reason.
@@ -108,14 +108,14 @@ impl Login {
         wait_max: Duration,
     ) -> Result<(), Disconnect> {
         match self.answer(frame) {
-            LoginAnswer::Respond(response) => Ok(write_all(writing, &response, wait_max).await?),
-            LoginAnswer::Refuse(response, reason) => {
+            LoginAction::Respond(response) => Ok(write_all(writing, &response, wait_max).await?),
+            LoginAction::Refuse(response, reason) => {
                 tokio::time::sleep(self.logins.failure_delay).await;
                 write_all(writing, &response, wait_max).await?;
                 Err(self.failed(reason))
             }
-            LoginAnswer::Close(reason) => Err(self.failed(reason)),
-            LoginAnswer::Expire => Err(Disconnect::End(End::Expired)),
+            LoginAction::Close(reason) => Err(self.failed(reason)),
+            LoginAction::Expire => Err(Disconnect::End(End::Expired)),
         }
     }
 
@@ -132,12 +132,12 @@ impl Login {
     }
 
     /// Handles a request frame that has no length prefix.
-    fn answer(&mut self, frame: &Bytes) -> LoginAnswer {
+    fn answer(&mut self, frame: &Bytes) -> LoginAction {
         let is_due = self.session.login().is_none();
         let answer = if self.session.expects_bare_tokens() {
             self.answer_token(frame)
         } else {
-            self.answer_request(frame).unwrap_or_else(LoginAnswer::Close)
+            self.answer_request(frame).unwrap_or_else(LoginAction::Close)
         };
         if self.is_renewal && is_due && self.session.login().is_some() {
             self.logins.counts.add(LoginOutcome::Renewed);
@@ -155,7 +155,7 @@ impl Login {
         answer
     }
 
-    fn answer_token(&mut self, token: &[u8]) -> LoginAnswer {
+    fn answer_token(&mut self, token: &[u8]) -> LoginAction {
         let settings = &self.logins.settings;
         let now_ms = self.logins.now_ms();
         match self.session.authenticate_bare(settings, self.logins.as_ref(), token, now_ms) {
@@ -163,15 +163,15 @@ impl Login {
                 let mut frame = BytesMut::with_capacity(4 + bytes.len());
                 frame.put_u32(u32::try_from(bytes.len()).unwrap_or(0));
                 frame.extend_from_slice(&bytes);
-                LoginAnswer::Respond(frame.freeze())
+                LoginAction::Respond(frame.freeze())
             }
             Answer::RespondAndClose(_, reason) | Answer::Close(reason) => {
-                LoginAnswer::Close(reason)
+                LoginAction::Close(reason)
             }
         }
     }
 
-    fn answer_request(&mut self, frame: &Bytes) -> Result<LoginAnswer, String> {
+    fn answer_request(&mut self, frame: &Bytes) -> Result<LoginAction, String> {
         let mut reader = Reader::bounded(frame, ELEMENT_BYTES_MAX);
         let start = decode_request_header(&mut reader).map_err(|error| error.to_string())?;
         let api = start.api_key;
@@ -201,7 +201,7 @@ impl Login {
                 let response = ApiVersionsResponse { error_code, ..Default::default() };
                 request.respond(Answer::RespondAndClose(response, unexpected(api)))
             }
-            _ if self.session.login().is_some() => Ok(LoginAnswer::Expire),
+            _ if self.session.login().is_some() => Ok(LoginAction::Expire),
             api => Err(unexpected(api)),
         }
     }
@@ -220,13 +220,13 @@ struct Request {
 }
 
 impl Request {
-    fn respond<Response: Message>(self, answer: Answer<Response>) -> Result<LoginAnswer, String> {
+    fn respond<Response: Message>(self, answer: Answer<Response>) -> Result<LoginAction, String> {
         Ok(match answer {
-            Answer::Respond(response) => LoginAnswer::Respond(self.frame(&response)?),
+            Answer::Respond(response) => LoginAction::Respond(self.frame(&response)?),
             Answer::RespondAndClose(response, reason) => {
-                LoginAnswer::Refuse(self.frame(&response)?, reason)
+                LoginAction::Refuse(self.frame(&response)?, reason)
             }
-            Answer::Close(reason) => LoginAnswer::Close(reason),
+            Answer::Close(reason) => LoginAction::Close(reason),
         })
     }
 

@@ -8,7 +8,7 @@ use ottla_coordinator_runtime::metrics::Families;
 use ottla_metadata::config::{BrokerValues, ServerConfig};
 use ottla_metadata::{MetadataDelta, MetadataImage};
 
-use super::connection_rates::HeldBack;
+use super::connection_rates::ThrottleTimes;
 use super::endpoint::{Endpoint, Endpoints};
 use super::limits::{Limits, ListenerNames};
 use crate::metadata_log::Publish;
@@ -62,7 +62,7 @@ impl NodeLimits {
         if held_back.is_empty() {
             return Ok(());
         }
-        let kinds: [(&str, &str, fn(&HeldBack) -> i64); 2] = [
+        let kinds: [(&str, &str, fn(&ThrottleTimes) -> i64); 2] = [
             ("connection_accept", "due to its connection rate limit", |time| time.served_ms),
             ("ip_connection_accept", "due to per-IP connection rate limits", |time| {
                 time.refused_ms

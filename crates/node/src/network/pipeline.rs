@@ -33,7 +33,7 @@ pub(super) struct Pipeline<'a, O> {
     /// Total size of the pending requests.
     pending_bytes: usize,
     /// Time at which a response was sent while the connection waited for the peer.
-    left_at: Option<Instant>,
+    last_sent_at: Option<Instant>,
 }
 
 /// A response that is incomplete or is waiting for an earlier response.
@@ -56,7 +56,7 @@ pub(super) struct InFlight {
 impl<'a, O: Outgoing> Pipeline<'a, O> {
     pub(super) fn new(broker: &'a Broker, stream: O, outbox: Outbox) -> Self {
         let pending = VecDeque::new();
-        Pipeline { broker, stream, outbox, pending, pending_bytes: 0, left_at: None }
+        Pipeline { broker, stream, outbox, pending, pending_bytes: 0, last_sent_at: None }
     }
 
     /// Returns the number of bytes that are ready to be written.
@@ -71,8 +71,8 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
 
     /// Takes the time at which a response was last sent while the connection was waiting for the
     /// peer.
-    pub(super) fn left_at(&mut self) -> Option<Instant> {
-        self.left_at.take()
+    pub(super) fn last_sent_at(&mut self) -> Option<Instant> {
+        self.last_sent_at.take()
     }
 
     /// Adds the response to the next request.
@@ -150,7 +150,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     ///
     /// # Errors
     /// See [`Pipeline::write`].
-    pub(super) async fn beside<Other: Future>(
+    pub(super) async fn write_while<Other: Future>(
         &mut self,
         mut other: Pin<&mut Other>,
     ) -> Result<Other::Output, Disconnect> {
@@ -161,7 +161,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
                 outcome = Self::first(&mut self.pending, self.broker) => self.pop(outcome)?,
             }
             self.write().await?;
-            self.left_at = Some(Instant::now());
+            self.last_sent_at = Some(Instant::now());
         }
         Ok(other.await)
     }

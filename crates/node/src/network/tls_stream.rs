@@ -22,7 +22,7 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
 use super::halves::{Incoming, Outgoing, wait_after};
-use super::transfer::{PIECE_BYTES, beside_others};
+use super::transfer::{PIECE_BYTES, run_blocking};
 
 /// Number of TLS records sent per system call.
 const RECORDS_SENT: usize = 4;
@@ -311,7 +311,7 @@ impl Outgoing for TlsOutgoing<'_> {
             let is_in_memory = file.is_in_memory(piece.clone());
             while range.start < piece.end {
                 let sending = || self.try_send_file(file, range.start..piece.end);
-                let sent = if is_in_memory { sending() } else { beside_others(sending) };
+                let sent = if is_in_memory { sending() } else { run_blocking(sending) };
                 match sent {
                     Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                     Ok(sent) => range.start += sent as u64,

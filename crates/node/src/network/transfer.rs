@@ -38,7 +38,7 @@ pub(super) async fn send(
             if file.is_in_memory(piece.clone()) {
                 send_piece(stream, file, &piece)
             } else {
-                beside_others(|| send_piece(stream, file, &piece))
+                run_blocking(|| send_piece(stream, file, &piece))
             }
         });
         let sent = timeout(wait_max, sending).await??;
@@ -81,7 +81,7 @@ fn copy_piece(stream: &TcpStream, file: &dyn File, position: u64, len: usize) ->
 }
 
 /// Runs work that may wait for the disk, without blocking the other tasks of this thread.
-pub(super) fn beside_others<Outcome>(work: impl FnOnce() -> Outcome) -> Outcome {
+pub(super) fn run_blocking<Outcome>(work: impl FnOnce() -> Outcome) -> Outcome {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
         // There is no other thread that could run the tasks.
@@ -181,7 +181,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn wait_for_the_disk_does_not_block_other_tasks() {
         let (disk, waiting) = std::sync::mpsc::channel();
-        let reader = tokio::spawn(async move { beside_others(|| waiting.recv()) });
+        let reader = tokio::spawn(async move { run_blocking(|| waiting.recv()) });
         let other = tokio::spawn(async move { disk.send("read") });
         assert!(other.await.expect("it runs on the only thread").is_ok());
         assert_eq!(reader.await.expect("it has received"), Ok("read"));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use arc_swap::ArcSwap;
-use ottla_broker::{ControllerAnswer, ControllerChannel, Requester};
+use ottla_broker::{ControllerChannel, ControllerFuture, Requester};
 use ottla_controller::{Request, Response};
 use ottla_coordinator_runtime::metrics::Families;
 use ottla_metadata::MetadataImage;
@@ -128,7 +128,7 @@ impl ControllerChannel for QuorumHandle {
         request: RequestBody,
         version: i16,
         requester: Requester<'_>,
-    ) -> ControllerAnswer<'_> {
+    ) -> ControllerFuture<'_> {
         if SERVED_APIS.contains(&request.api_key()) {
             return Box::pin(self.exchange(request, version, &self.listener));
         }

@@ -32,7 +32,7 @@ use tokio::sync::{oneshot, watch};
 use super::inbox::{ControllerRequest, Inbox, Message, QuorumRequest, Wakeup};
 use super::requests::{Messenger, host_and_port};
 use super::state::{ControllerAddress, QuorumState};
-use crate::controller::active::{ActiveController, Caller, HICCUP_MS};
+use crate::controller::active::{ActiveController, Caller, STALL_MS};
 use crate::controller::kraft_version::{refused, take_upgrade};
 use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
 use crate::metadata_log::feature_check::first_unsupported;
@@ -74,7 +74,7 @@ pub struct ReplicaParts {
 
 /// The channels between the thread and the rest of the process. They survive a log failure.
 #[derive(Clone)]
-pub(super) struct Surroundings {
+pub(super) struct QuorumChannels {
     pub inbox: Arc<Inbox>,
     pub state: Arc<watch::Sender<QuorumState>>,
     pub image: Arc<ArcSwap<MetadataImage>>,
@@ -93,7 +93,7 @@ pub(super) struct Handover {
 /// The thread's state.
 pub(super) struct Replica {
     parts: Arc<ReplicaParts>,
-    surroundings: Surroundings,
+    channels: QuorumChannels,
     quorum: Quorum,
     log: MetadataLog,
     publisher: Publisher,
@@ -152,7 +152,7 @@ impl Replica {
     /// The log is corrupt, has lost records, or is from a newer version of Kafka.
     pub fn load(
         parts: &Arc<ReplicaParts>,
-        surroundings: Surroundings,
+        channels: QuorumChannels,
         (log, StartingImage { image, next_offset }): (MetadataLog, StartingImage),
         published: i64,
     ) -> Result<(Self, FirstStep), StartError> {
@@ -192,7 +192,7 @@ impl Replica {
         let (quorum, effects) = Quorum::start(config, index, election, seed, now_ms);
         let replica = Self {
             parts: Arc::clone(parts),
-            surroundings,
+            channels,
             quorum,
             known_snapshot: log.newest_snapshot().map(|(id, _)| id),
             log,
@@ -221,12 +221,12 @@ impl Replica {
         let steady_ms = self.parts.steady.now_ms();
         let (image, index) = (self.publisher.image(), self.quorum.log());
         self.log.committed(first.replayed_bytes, image, index, steady_ms);
-        self.surroundings.image.store(Arc::new(image.clone()));
+        self.channels.image.store(Arc::new(image.clone()));
         if self.quorum.log().kraft_version() > 0 {
             let voters = self.other_controllers().into();
-            self.surroundings.state.send_modify(|state| state.recorded_voters = voters);
+            self.channels.state.send_modify(|state| state.recorded_voters = voters);
         }
-        self.carry_out(first.effects)?;
+        self.execute_effects(first.effects)?;
         self.decide()
     }
 
@@ -239,13 +239,12 @@ impl Replica {
         while !self.has_stopped() {
             let wait_max = self.sleep();
             let turn_ms = self.now().steady_ms - begun_ms;
-            let woken = self.surroundings.inbox.wait(wait_max);
+            let woken = self.channels.inbox.wait(wait_max);
             let now = self.now();
             let slept_ms = now.steady_ms - begun_ms - turn_ms;
             let late_ms = slept_ms - i64::try_from(wait_max.as_millis()).unwrap_or(i64::MAX);
-            if let Some(active) = self.active.as_mut().filter(|_| turn_ms.max(late_ms) > HICCUP_MS)
-            {
-                active.note_hiccup(now);
+            if let Some(active) = self.active.as_mut().filter(|_| turn_ms.max(late_ms) > STALL_MS) {
+                active.record_stall(now);
             }
             begun_ms = now.steady_ms;
             self.turn(woken)?;
@@ -291,7 +290,7 @@ impl Replica {
     /// Abandons the replica after a log failure. Uncommitted records may or may not be on disk.
     pub fn hand_over(mut self) -> Handover {
         self.resign(ErrorCode::KafkaStorageError);
-        self.surroundings.state.send_modify(|state| state.controller = None);
+        self.channels.state.send_modify(|state| state.controller = None);
         let others = self.other_controllers();
         let (image, publish) = self.publisher.into_parts();
         Handover { image, publish, others }
@@ -333,7 +332,7 @@ impl Replica {
                 Ok(())
             }
             Message::Response { correlation, outcome } => {
-                let leader_committed = self.look_at(&outcome);
+                let leader_committed = self.inspect_response(&outcome);
                 self.step(Event::Response { correlation, outcome })?;
                 if leader_committed.is_some_and(|committed| committed <= self.applied) {
                     self.note_up_to_date();
@@ -362,7 +361,7 @@ impl Replica {
             if self.parts.steady.now_ms() - begun.steady_ms > ROUND_MS {
                 break;
             }
-            let Some(next) = self.surroundings.inbox.next_request() else { break };
+            let Some(next) = self.channels.inbox.next_request() else { break };
             self.decide_one(next)?;
         }
         let now = self.now();
@@ -389,7 +388,7 @@ impl Replica {
                 answer(caller, Ok(refused(&reason)));
                 return Ok(());
             }
-            if !upgrade.is_only_checked {
+            if !upgrade.is_validate_only {
                 self.append_decided()?;
                 self.step(Event::UpgradeKRaftVersion(upgrade.level))?;
                 self.append_decided()?;
@@ -411,7 +410,7 @@ impl Replica {
             self.step(Event::Append(batches))?;
         }
         if let (Some(active), Some(position)) = (&mut self.active, self.quorum.append_position()) {
-            active.go_on_from(position, self.applied);
+            active.advance_offsets(position, self.applied);
         }
         Ok(())
     }
@@ -419,13 +418,13 @@ impl Replica {
     fn step(&mut self, event: Event) -> Result<(), LogError> {
         let effects = self.quorum.step(event, self.parts.steady.now_ms());
         let has_lost_majority = self.quorum.has_lost_majority();
-        self.surroundings.state.send_if_modified(|state| {
+        self.channels.state.send_if_modified(|state| {
             std::mem::replace(&mut state.has_lost_majority, has_lost_majority) != has_lost_majority
         });
-        self.carry_out(effects)
+        self.execute_effects(effects)
     }
 
-    fn carry_out(&mut self, effects: Vec<Effect>) -> Result<(), LogError> {
+    fn execute_effects(&mut self, effects: Vec<Effect>) -> Result<(), LogError> {
         for effect in effects {
             let now_ms = self.parts.clock.now_ms();
             match effect {
@@ -436,12 +435,12 @@ impl Replica {
                 Effect::Commit(end) => self.commit(end)?,
                 Effect::LeaderChange(leadership) => self.leader_changed(leadership),
                 Effect::Send { correlation, to, request } => {
-                    let inbox = Arc::clone(&self.surroundings.inbox);
+                    let inbox = Arc::clone(&self.channels.inbox);
                     let answered = move |outcome| {
                         // If the queue is full, the response is treated as lost.
                         let _ = inbox.send(Message::Response { correlation, outcome });
                     };
-                    self.surroundings.messenger.send(&to.address, request, Box::new(answered));
+                    self.channels.messenger.send(&to.address, request, Box::new(answered));
                 }
                 Effect::Respond { token, response, piece } => self.respond(token, response, piece),
                 Effect::WriteSnapshot { id, position, bytes } => {
@@ -472,9 +471,9 @@ impl Replica {
             return Err(level.into());
         }
         self.log.committed(bytes, image, self.quorum.log(), self.parts.steady.now_ms());
-        self.show_image();
+        self.share_image();
         let Some(active) = &mut self.active else { return Ok(()) };
-        active.answer_before(end);
+        active.respond_before(end);
         if active.is_active(end) {
             self.note_up_to_date();
         }
@@ -499,19 +498,19 @@ impl Replica {
         self.publisher.set_kraft_version(snapshot.quorum.kraft_version());
         self.applied = id.offset;
         self.known_snapshot = Some(name);
-        self.show_image();
+        self.share_image();
         Ok(())
     }
 
     /// Shares the committed image with the rest of the process.
-    fn show_image(&self) {
+    fn share_image(&self) {
         let image = self.publisher.image();
-        let before = self.surroundings.image.swap(Arc::new(image.clone()));
+        let before = self.channels.image.swap(Arc::new(image.clone()));
         if before.controllers != image.controllers
             || before.metadata_version() != image.metadata_version()
         {
             let offset = image.provenance.offset;
-            self.surroundings.state.send_modify(|state| state.controllers_changed_at = offset);
+            self.channels.state.send_modify(|state| state.controllers_changed_at = offset);
         }
     }
 
@@ -580,7 +579,7 @@ impl Replica {
             }
             None => tracing::info!(epoch, "looking for the active controller"),
         }
-        self.surroundings.state.send_modify(|state| state.controller = controller);
+        self.channels.state.send_modify(|state| state.controller = controller);
     }
 
     fn resign(&mut self, code: ErrorCode) {
@@ -591,7 +590,7 @@ impl Replica {
 
     /// Returns the leader's high watermark from a fetch response. Also records the error if the
     /// controllers reject this node.
-    fn look_at(&self, outcome: &Result<ResponseBody, SendFailure>) -> Option<i64> {
+    fn inspect_response(&self, outcome: &Result<ResponseBody, SendFailure>) -> Option<i64> {
         const UNAUTHORIZED: i16 = ErrorCode::ClusterAuthorizationFailed.code();
         let refusal = match outcome {
             Ok(ResponseBody::Fetch(response)) => response.error_code,
@@ -602,7 +601,7 @@ impl Replica {
         };
         let refusal = Some(ErrorCode::from_code(refusal)).filter(|code| *code != ErrorCode::None);
         let is_new = self
-            .surroundings
+            .channels
             .state
             .send_if_modified(|state| std::mem::replace(&mut state.refusal, refusal) != refusal);
         if is_new && refusal == Some(ErrorCode::ClusterAuthorizationFailed) {
@@ -620,7 +619,7 @@ impl Replica {
     /// levels first.
     fn note_up_to_date(&self) {
         let image = self.publisher.image();
-        let state = &self.surroundings.state;
+        let state = &self.channels.state;
         if state.borrow().first_image.is_none() && image.metadata_version().is_some() {
             let image = Arc::new(image.clone());
             state.send_modify(|state| state.first_image = Some(image));

@@ -17,12 +17,12 @@ use tokio::runtime::Handle;
 const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// Callback that receives the response or the failure.
-pub(super) type Answered = Box<dyn FnOnce(Result<ResponseBody, SendFailure>) + Send>;
+pub(super) type ResponseCallback = Box<dyn FnOnce(Result<ResponseBody, SendFailure>) + Send>;
 
 /// Sends requests to other replicas.
 pub(super) trait Messenger: Send + Sync {
     /// Sends a request. `answered` is called once.
-    fn send(&self, to: &Address, request: RequestBody, answered: Answered);
+    fn send(&self, to: &Address, request: RequestBody, answered: ResponseCallback);
 }
 
 /// Connections to controllers, by address.
@@ -48,7 +48,7 @@ pub(super) fn host_and_port(address: &Address) -> String {
 }
 
 impl Messenger for QuorumRequests {
-    fn send(&self, to: &Address, request: RequestBody, answered: Answered) {
+    fn send(&self, to: &Address, request: RequestBody, answered: ResponseCallback) {
         let requests = self.clone();
         let address = host_and_port(to);
         self.runtime.spawn(async move {
@@ -79,7 +79,8 @@ impl QuorumRequests {
                     ..ConnectionOptions::default()
                 };
                 let opened = Connection::open(self.network.as_ref(), address, &options).await;
-                let opened = opened.inspect_err(|error| self.tell(address, error))?;
+                let opened =
+                    opened.inspect_err(|error| self.warn_handshake_failure(address, error))?;
                 self.refusals.lock().remove(address);
                 self.open.lock().insert(address.to_owned(), opened.clone());
                 opened
@@ -115,7 +116,7 @@ impl QuorumRequests {
     /// Warns once if a controller is running but the handshake fails. A controller that is down is
     /// not reported, because nodes start at different times. A disconnect is reported only the
     /// second time, because the process may just have exited.
-    fn tell(&self, address: &str, error: &Error) {
+    fn warn_handshake_failure(&self, address: &str, error: &Error) {
         let due = match error {
             Error::Connect { .. } | Error::ConnectTimeout { .. } | Error::RequestTimeout { .. } => {
                 return;

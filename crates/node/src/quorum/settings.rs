@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn voters_come_from_the_configuration_or_are_this_node_alone() {
+    fn voters_come_from_the_configuration_or_default_to_this_node() {
         let ids = |lines: &str, is_by_itself| -> Vec<i32> {
             let (_, voters) = read(lines, is_by_itself).expect("valid");
             voters.iter().map(|voter| voter.key.id).collect()

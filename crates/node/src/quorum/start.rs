@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use super::handle::QuorumHandle;
 use super::inbox::{Inbox, Message};
-use super::replica::{Handover, Replica, ReplicaParts, Surroundings};
+use super::replica::{Handover, QuorumChannels, Replica, ReplicaParts};
 use super::requests::QuorumRequests;
 use super::state::QuorumState;
 use crate::controller::mutation_quotas::ControllerMutationQuotas;
@@ -50,7 +50,7 @@ pub fn start(
         open: Arc::default(),
         refusals: Arc::default(),
     };
-    let surroundings = Surroundings {
+    let surroundings = QuorumChannels {
         inbox: Arc::default(),
         state: Arc::new(state_sender),
         image: Arc::new(ArcSwap::from_pointee(MetadataImage::empty())),
@@ -98,7 +98,7 @@ impl Drop for Closing<'_> {
 fn run(
     mut replica: Replica,
     parts: &Arc<ReplicaParts>,
-    surroundings: &Surroundings,
+    surroundings: &QuorumChannels,
 ) -> Result<(), LogError> {
     loop {
         match replica.run() {
@@ -131,7 +131,7 @@ fn run(
 fn reopen(
     mut handover: Handover,
     parts: &Arc<ReplicaParts>,
-    surroundings: &Surroundings,
+    surroundings: &QuorumChannels,
 ) -> Result<Option<Replica>, LogError> {
     loop {
         if !refuse(&mut handover, parts, surroundings) {
@@ -159,8 +159,8 @@ fn reopen(
 }
 
 /// Rejects requests for `REOPEN_PAUSE`. Returns false if the process shuts down first.
-fn refuse(handover: &mut Handover, parts: &ReplicaParts, surroundings: &Surroundings) -> bool {
-    let Surroundings { inbox, state, .. } = surroundings;
+fn refuse(handover: &mut Handover, parts: &ReplicaParts, surroundings: &QuorumChannels) -> bool {
+    let QuorumChannels { inbox, state, .. } = surroundings;
     let take_for_active = |controller| state.send_modify(|state| state.controller = controller);
     let due = parts.clock.monotonic() + REOPEN_PAUSE;
     let mut guess_due = Duration::ZERO;

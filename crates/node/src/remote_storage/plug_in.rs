@@ -6,12 +6,12 @@ use ottla_metadata::config::ServerConfig;
 
 /// A plugin's settings, looked up by name without the prefix.
 #[derive(Clone, Copy)]
-pub(super) struct PlugInKeys<'a> {
+pub(super) struct PluginSettings<'a> {
     config: &'a ServerConfig,
     prefix: &'a str,
 }
 
-impl<'a> PlugInKeys<'a> {
+impl<'a> PluginSettings<'a> {
     /// Selects the settings that start with the value of `prefix_key`.
     pub fn new(config: &'a ServerConfig, prefix_key: &str) -> Self {
         Self { config, prefix: config.text(prefix_key).expect("the key has a default") }

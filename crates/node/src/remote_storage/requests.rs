@@ -20,7 +20,7 @@ const REQUEST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 /// Awaits a request for `key`, with a timeout.
-pub(super) async fn in_time<T>(
+pub(super) async fn with_request_timeout<T>(
     store: &dyn ObjectStore,
     key: &str,
     request: impl Future<Output = Result<T, StoreError>>,

@@ -9,7 +9,7 @@ use ottla_object_store::{
     AzureLogin, Credentials, Encryption, Environment, ObjectStore, Secret, StoreSettings,
 };
 
-use super::plug_in::PlugInKeys;
+use super::plug_in::PluginSettings;
 use super::prefixed::Prefixed;
 use crate::error::StartError;
 
@@ -67,7 +67,7 @@ pub(super) fn idle_keys(config: &ServerConfig) -> Vec<&str> {
             read.extend(others);
         }
     }
-    PlugInKeys::new(config, STORAGE_PREFIX).others(&read)
+    PluginSettings::new(config, STORAGE_PREFIX).others(&read)
 }
 
 fn unusable(reason: String) -> StartError {
@@ -79,7 +79,7 @@ fn settings_in(
     environment: Environment,
 ) -> Result<Option<StoreSettings>, String> {
     let Some(url) = store_url(config) else { return Ok(None) };
-    let keys = PlugInKeys::new(config, STORAGE_PREFIX);
+    let keys = PluginSettings::new(config, STORAGE_PREFIX);
     if keys.parsed(ENCRYPTION)? == Some(true) {
         return Err(format!(
             "{}=true is not supported: Ottla neither encrypts segments nor reads encrypted \
@@ -112,7 +112,7 @@ pub(crate) fn store_url(config: &ServerConfig) -> Option<String> {
     if let Some(url) = own(config, STORE_URL) {
         return Some(url.to_owned());
     }
-    let keys = PlugInKeys::new(config, STORAGE_PREFIX);
+    let keys = PluginSettings::new(config, STORAGE_PREFIX);
     let place = match keys.text(BACKEND).and_then(|class| class.rsplit('.').next()) {
         Some("FileSystemStorage") => format!("file://{}", keys.text(ROOT)?.trim_end_matches('/')),
         Some("S3Storage") | None => format!("s3://{}", keys.text(BUCKET)?),
@@ -126,7 +126,7 @@ pub(crate) fn store_url(config: &ServerConfig) -> Option<String> {
 
 /// Returns the part of the plugin's key prefix after the last slash.
 fn name_prefix(config: &ServerConfig) -> &str {
-    let prefix = PlugInKeys::new(config, STORAGE_PREFIX)
+    let prefix = PluginSettings::new(config, STORAGE_PREFIX)
         .text(KEY_PREFIX)
         .filter(|_| own(config, STORE_URL).is_none());
     prefix.and_then(|prefix| prefix.rsplit('/').next()).unwrap_or_default()
@@ -155,7 +155,7 @@ fn azure_login(config: &ServerConfig) -> Result<Option<AzureLogin>, String> {
     }
 }
 
-fn credentials(keys: PlugInKeys<'_>) -> Result<Option<Credentials>, String> {
+fn credentials(keys: PluginSettings<'_>) -> Result<Option<Credentials>, String> {
     let secret = |name| keys.text(name).map(|text| Secret(text.to_owned()));
     match (keys.text(KEY_ID), secret(SECRET)) {
         (Some(key_id), Some(key)) => Ok(Some(Credentials {
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_the_plug_in_name_the_objects_that_it_would() {
+    fn plugin_settings_yield_the_plugins_object_keys() {
         for (file, expected) in [
             (S3.to_owned(), Some(("s3://b", ""))),
             (format!("{S3}rsm.config.key.prefix=a/b/"), Some(("s3://b/a/b", ""))),
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn own_keys_go_before_those_of_the_plug_in() {
+    fn ottla_settings_take_precedence_over_plugin_settings() {
         let config = config(&format!(
             "{S3}rsm.config.{REGION}=north\n{OWN_REGION}=south\nrsm.config.{ENDPOINT}=http://127.0.0.1:1\n\
              rsm.config.{PATH_STYLE}=false\nrsm.config.chunk.size=1"

@@ -14,7 +14,7 @@ use ottla_metadata::{MetadataImage, ResourceType, TopicImage};
 use ottla_object_store::{ObjectStore, URL_FORMS};
 use ottla_replicas::{LogStoreParts, RemoteStorageParts, ReplicaManager};
 
-use super::plug_in::PlugInKeys;
+use super::plug_in::PluginSettings;
 use super::store::{idle_keys, segment_store};
 use crate::error::StartError;
 use crate::node::Environment;
@@ -50,7 +50,7 @@ impl Tiering {
     /// # Errors
     /// The configuration is invalid or has no object storage URL.
     pub(crate) fn of(config: &ServerConfig) -> Result<Option<Self>, StartError> {
-        warn_of_idle_keys(config);
+        warn_about_ignored_settings(config);
         if !config.flag(SYSTEM_ENABLE) {
             return Ok(None);
         }
@@ -156,7 +156,7 @@ fn refused(detail: impl std::fmt::Display) -> StartError {
 }
 
 fn shape(config: &ServerConfig) -> Result<MetadataTopicShape, String> {
-    let keys = PlugInKeys::new(config, METADATA_PREFIX);
+    let keys = PluginSettings::new(config, METADATA_PREFIX);
     let count = |name| Ok::<_, String>(keys.parsed::<NonZeroU16>(name)?.map(NonZeroU16::get));
     Ok(MetadataTopicShape {
         partitions: count(PARTITIONS)?.map_or(PARTITIONS_DEFAULT, i32::from),
@@ -165,8 +165,8 @@ fn shape(config: &ServerConfig) -> Result<MetadataTopicShape, String> {
     })
 }
 
-fn warn_of_idle_keys(config: &ServerConfig) {
-    let keys = PlugInKeys::new(config, METADATA_PREFIX);
+fn warn_about_ignored_settings(config: &ServerConfig) {
+    let keys = PluginSettings::new(config, METADATA_PREFIX);
     let mut read = vec![PARTITIONS, REPLICATION, MIN_ISR];
     // An event is needed for as long as its segment exists, so the topic always retains all events.
     read.extend((keys.text(RETENTION) == Some("-1")).then_some(RETENTION));

@@ -14,7 +14,7 @@ use object_store::client::{
 };
 
 /// Timeout for the response headers and for each subsequent chunk of the body.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The slowest upload rate that the request timeout allows for.
 const BYTES_PER_SECOND_MIN: u64 = 256 << 10;
@@ -59,12 +59,12 @@ impl HttpService for Connections {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let (head, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
-        let limit = SILENCE_MAX + Duration::from_secs(body.len() as u64 / BYTES_PER_SECOND_MIN);
+        let limit = READ_TIMEOUT + Duration::from_secs(body.len() as u64 / BYTES_PER_SECOND_MIN);
         let answer = self.0.open(Request::from_parts(head, body), limit).await;
         let (head, mut body) = answer.map_err(of_library)?.into_parts();
         let mut read = BytesMut::new();
         loop {
-            let next = tokio::time::timeout(SILENCE_MAX, body.next())
+            let next = tokio::time::timeout(READ_TIMEOUT, body.next())
                 .await
                 .map_err(|late| HttpError::new(HttpErrorKind::Timeout, late))?;
             match next.map_err(of_library)? {

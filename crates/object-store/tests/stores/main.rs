@@ -33,7 +33,7 @@ async fn a_late_write_outlives_the_deletion_that_followed_it() {
     store.put("a", Bytes::new()).await.expect_err("no answer");
     store.set_faults(Faults::default());
     store.delete("a").await.expect("deleted");
-    store.go_away(late_max);
+    store.start_outage(late_max);
     store.get("a").await.expect_err("away");
     tokio::time::advance(late_max).await;
     assert_eq!(store.get("a").await, Ok(Bytes::new()));

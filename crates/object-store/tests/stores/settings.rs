@@ -37,7 +37,7 @@ fn settings_of_s3_do_not_reach_other_clouds_or_their_readers() {
 }
 
 #[test]
-fn mistakes_are_explained_without_their_secrets() {
+fn config_errors_do_not_reveal_secrets() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(file.path(), r#"{"type":"external_account","a":"hush"}"#).expect("written");
     let path = file.path().to_str().expect("UTF-8");

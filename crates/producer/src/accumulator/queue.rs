@@ -132,7 +132,9 @@ impl Queue {
         // After a disconnect, batches are requeued one at a time, so some are resent while others
         // still count as in flight. A new batch could evict the latter from the broker's small
         // duplicate-detection cache.
-        if self.in_flight.len() >= self.sequences.in_flight_max() || self.is_memory_full() {
+        if self.in_flight.len() >= self.sequences.in_flight_max()
+            || self.would_evict_in_flight_batch()
+        {
             return None;
         }
         let front = self.open.front()?;
@@ -146,7 +148,7 @@ impl Queue {
     /// duplicate-detection cache. The broker would then reject a retry of the evicted batch as out
     /// of order. A request can be outstanding for that long if its broker hangs while another
     /// broker has already become the leader.
-    fn is_memory_full(&self) -> bool {
+    fn would_evict_in_flight_batch(&self) -> bool {
         let oldest =
             self.remembered.front().filter(|_| self.remembered.len() == IDEMPOTENT_IN_FLIGHT_MAX);
         oldest.is_some_and(|oldest| self.in_flight.iter().any(|batch| batch.order == *oldest))
@@ -193,7 +195,7 @@ impl Queue {
 
     /// Returns whether the first batch can be sent, renumbering the queued retries for `identity`
     /// if necessary.
-    pub(super) fn may_go(&mut self, identity: Option<Identity>) -> bool {
+    pub(super) fn prepare_to_send(&mut self, identity: Option<Identity>) -> bool {
         let Some(identity) = identity else { return true };
         let is_stale = self.sequences.is_stale(identity);
         match self.problem {

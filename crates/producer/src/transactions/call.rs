@@ -61,7 +61,7 @@ mod tests {
     use super::Call;
 
     #[test]
-    fn refusals_are_told_now_and_then() {
+    fn rejections_are_logged_with_decreasing_frequency() {
         let call = Call::default();
         assert_eq!((0..100).filter(|_| call.refused()).count(), 7);
     }

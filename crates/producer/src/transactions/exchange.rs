@@ -48,7 +48,8 @@ pub(crate) async fn exchange(cluster: &Cluster, timeout_ms: i32, outgoing: Outgo
         }
         Err(error) => (Err(error), None),
     };
-    let outcome = outcome.map_err(|error| passing(cluster, &outgoing.call, error));
+    let outcome =
+        outcome.map_err(|error| make_auth_error_retriable(cluster, &outgoing.call, error));
     if let Some(error) = moved(&outcome) {
         cluster.suspect(&target, &error);
     }
@@ -58,7 +59,7 @@ pub(crate) async fn exchange(cluster: &Cluster, timeout_ms: i32, outgoing: Outgo
 
 /// Converts an authentication failure into a retriable disconnect if the client has authenticated
 /// successfully before.
-fn passing(cluster: &Cluster, call: &Call, error: Error) -> Error {
+fn make_auth_error_retriable(cluster: &Cluster, call: &Call, error: Error) -> Error {
     if error.is_retriable() || !cluster.may_pass(&error) {
         return error;
     }
@@ -220,13 +221,13 @@ impl Exchange<'_> {
                 (key, ErrorCode::from_code(result.error_code))
             }));
         }
-        self.pass_over_deleted(&mut results).await;
+        self.skip_deleted_topics(&mut results).await;
         Ok(Answer::Partitions(results))
     }
 
     /// Treats offsets for deleted topics as committed. The group would not keep them anyway, and
     /// retrying would block the transaction.
-    async fn pass_over_deleted(&self, results: &mut [(TopicPartition, ErrorCode)]) {
+    async fn skip_deleted_topics(&self, results: &mut [(TopicPartition, ErrorCode)]) {
         let is_unknown =
             |code| matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId);
         let unknown = results.iter().filter(|(_, code)| is_unknown(*code));

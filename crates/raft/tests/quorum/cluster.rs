@@ -23,7 +23,7 @@ pub const ADMINISTRATOR: i32 = 0;
 
 /// A scheduled event.
 #[derive(Debug)]
-enum Happening {
+enum SimEvent {
     Wake {
         node: i32,
         steps: u64,
@@ -72,7 +72,7 @@ pub struct Cluster {
     pub trace: u64,
     /// True if transitions are printed.
     pub is_printed: bool,
-    happenings: BTreeMap<(i64, u64), Happening>,
+    scheduled_events: BTreeMap<(i64, u64), SimEvent>,
     count: u64,
     steps: BTreeMap<i32, u64>,
 }
@@ -87,7 +87,7 @@ impl Cluster {
             history: History::default(),
             trace: 0,
             is_printed,
-            happenings: BTreeMap::new(),
+            scheduled_events: BTreeMap::new(),
             count: 0,
             steps: BTreeMap::new(),
         }
@@ -95,7 +95,9 @@ impl Cluster {
 
     /// Advances time to `end`.
     pub fn run_until(&mut self, end: i64) -> Result<(), String> {
-        while let Some(entry) = self.happenings.first_entry().filter(|entry| entry.key().0 <= end) {
+        while let Some(entry) =
+            self.scheduled_events.first_entry().filter(|entry| entry.key().0 <= end)
+        {
             let ((at, _), happening) = entry.remove_entry();
             self.now = self.now.max(at);
             self.happen(happening)?;
@@ -114,14 +116,14 @@ impl Cluster {
     }
 
     pub fn start_later(&mut self, id: i32, delay_ms: i64) {
-        self.schedule(delay_ms, Happening::Restart { node: id });
+        self.schedule(delay_ms, SimEvent::Restart { node: id });
     }
 
     /// Shuts a process down gracefully and then restarts it.
     pub fn shut_down(&mut self, id: i32) -> Result<(), String> {
         self.print(id, "shuts down");
         let life = self.nodes[&id].life;
-        self.schedule(SHUTDOWN_MS, Happening::EndShutdown { node: id, life });
+        self.schedule(SHUTDOWN_MS, SimEvent::EndShutdown { node: id, life });
         self.step(id, Event::Shutdown)
     }
 
@@ -149,7 +151,7 @@ impl Cluster {
         let caller = Caller { id: ADMINISTRATOR, life: 0, correlation: 0 };
         let body = body.into();
         let version = newest(&body.api_key(), false);
-        self.happen(Happening::Request { to: id, caller, version, body })
+        self.happen(SimEvent::Request { to: id, caller, version, body })
     }
 
     pub fn print(&self, id: i32, what: &str) {
@@ -192,7 +194,7 @@ impl Cluster {
         let wake_at = node.world_time(quorum.next_deadline()).max(self.now);
         let steps = self.steps.entry(id).or_default();
         *steps += 1;
-        let wake = Happening::Wake { node: id, steps: *steps };
+        let wake = SimEvent::Wake { node: id, steps: *steps };
         if wake_at < i64::MAX {
             self.schedule(wake_at - self.now, wake);
         }
@@ -235,13 +237,13 @@ impl Cluster {
         }
     }
 
-    fn happen(&mut self, happening: Happening) -> Result<(), String> {
+    fn happen(&mut self, happening: SimEvent) -> Result<(), String> {
         let receiver = match &happening {
-            Happening::Wake { node, .. }
-            | Happening::Restart { node }
-            | Happening::EndShutdown { node, .. } => *node,
-            Happening::Request { to, .. } => *to,
-            Happening::Response { caller, .. } => caller.id,
+            SimEvent::Wake { node, .. }
+            | SimEvent::Restart { node }
+            | SimEvent::EndShutdown { node, .. } => *node,
+            SimEvent::Request { to, .. } => *to,
+            SimEvent::Response { caller, .. } => caller.id,
         };
         let Some(node) = self.nodes.get(&receiver) else { return Ok(()) };
         let paused_until = node.paused_until;
@@ -251,24 +253,24 @@ impl Cluster {
             return Ok(());
         }
         match happening {
-            Happening::Wake { node, steps } if self.steps.get(&node) == Some(&steps) => {
+            SimEvent::Wake { node, steps } if self.steps.get(&node) == Some(&steps) => {
                 self.step(node, Event::Tick)
             }
-            Happening::Wake { .. } => Ok(()),
-            Happening::Restart { node } => self.start(node),
-            Happening::EndShutdown { node, life: ending } => {
+            SimEvent::Wake { .. } => Ok(()),
+            SimEvent::Restart { node } => self.start(node),
+            SimEvent::EndShutdown { node, life: ending } => {
                 if ending == life {
                     self.crash(node);
                 }
                 self.start(node)
             }
-            Happening::Request { to, caller, version, body } => {
+            SimEvent::Request { to, caller, version, body } => {
                 if self.links.cut.contains(&(caller.id, to)) {
                     return Ok(());
                 }
                 self.receive(to, caller, version, body)
             }
-            Happening::Response { from, caller, outcome } => {
+            SimEvent::Response { from, caller, outcome } => {
                 let is_current = life == caller.life;
                 if self.links.cut.contains(&(from, caller.id)) || !is_current {
                     return Ok(());
@@ -324,7 +326,7 @@ impl Cluster {
         };
         let Ok(body) = sent else {
             let outcome = Err(SendFailure::UnsupportedVersion);
-            self.schedule(0, Happening::Response { from: caller.id, caller, outcome });
+            self.schedule(0, SimEvent::Response { from: caller.id, caller, outcome });
             return;
         };
         if self.is_lost() {
@@ -332,10 +334,10 @@ impl Cluster {
         }
         if self.links.doubling > 0 && self.dice.one_in(self.links.doubling) {
             let delay_ms = self.delay_ms() * 3;
-            self.schedule(delay_ms, Happening::Request { to, caller, version, body: body.clone() });
+            self.schedule(delay_ms, SimEvent::Request { to, caller, version, body: body.clone() });
         }
         let delay_ms = self.delay_ms();
-        self.schedule(delay_ms, Happening::Request { to, caller, version, body });
+        self.schedule(delay_ms, SimEvent::Request { to, caller, version, body });
     }
 
     fn respond(&mut self, from: i32, caller: Caller, outcome: Result<ResponseBody, SendFailure>) {
@@ -365,7 +367,7 @@ impl Cluster {
             return;
         }
         let delay_ms = self.delay_ms();
-        self.schedule(delay_ms, Happening::Response { from, caller, outcome });
+        self.schedule(delay_ms, SimEvent::Response { from, caller, outcome });
     }
 
     fn is_lost(&self) -> bool {
@@ -376,9 +378,9 @@ impl Cluster {
         self.dice.below(self.links.delay_max_ms + 1) as i64
     }
 
-    fn schedule(&mut self, delay_ms: i64, happening: Happening) {
+    fn schedule(&mut self, delay_ms: i64, happening: SimEvent) {
         self.count += 1;
-        self.happenings.insert((self.now + delay_ms, self.count), happening);
+        self.scheduled_events.insert((self.now + delay_ms, self.count), happening);
     }
 }
 

@@ -29,7 +29,7 @@ mod voter_changes;
 
 use ottla_sim::{Seed, seeds};
 
-use crate::simulation::{BrokenPromise, simulate};
+use crate::simulation::{ContractViolation, simulate};
 
 /// Default number of seeds.
 const SEEDS: u64 = 150;
@@ -51,7 +51,7 @@ fn seed_repeats_bit_by_bit() {
 
 #[test]
 fn broken_promises_of_a_driver_are_found() {
-    for promise in BrokenPromise::ALL {
+    for promise in ContractViolation::ALL {
         let found = (0..SEEDS).find_map(|seed| simulate(seed, Some(promise)).err());
         println!("{promise:?}: {}", found.unwrap_or_else(|| panic!("{promise:?} has no effect")));
     }

@@ -14,7 +14,7 @@ use ottla_wire::records::{BatchBuilder, BatchOptions, BatchView, ControlType, co
 
 use crate::disk::Disk;
 use crate::history::{Applied, History};
-use crate::simulation::BrokenPromise;
+use crate::simulation::ContractViolation;
 
 pub const LISTENER: &str = "CONTROLLER";
 pub const PORT: u16 = 9093;
@@ -59,14 +59,14 @@ pub struct Node {
     pub clock_rate: i64,
     pub paused_until: i64,
     pub has_stopped: bool,
-    pub broken: Option<BrokenPromise>,
+    pub broken: Option<ContractViolation>,
 }
 
 impl Node {
     pub fn new(
         config: QuorumConfig,
         static_voters: VoterSet,
-        broken: Option<BrokenPromise>,
+        broken: Option<ContractViolation>,
     ) -> Self {
         Self {
             config,
@@ -153,11 +153,11 @@ impl Node {
     ) -> Result<Option<Outgoing>, String> {
         let is_broken = |promise| self.broken == Some(promise);
         match effect {
-            Effect::WriteQuorumState(_) if is_broken(BrokenPromise::KeepsNoVote) => {}
+            Effect::WriteQuorumState(_) if is_broken(ContractViolation::KeepsNoVote) => {}
             Effect::WriteQuorumState(text) => self.disk.quorum_state = Some(text),
             Effect::Append(batches) => self.disk.append(&batches),
             Effect::Truncate(offset) => self.disk.truncate(offset),
-            Effect::Flush if is_broken(BrokenPromise::NeverSyncs) => {}
+            Effect::Flush if is_broken(ContractViolation::NeverSyncs) => {}
             Effect::Flush => self.disk.flush(),
             Effect::Commit(end) => self.apply(end, history)?,
             Effect::LeaderChange(leadership) => self.leadership = leadership,

@@ -17,14 +17,14 @@ const RECOVERY_MS: i64 = 20_000;
 
 /// A deliberate violation of the driver contract, to verify that the checks detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BrokenPromise {
+pub enum ContractViolation {
     /// `quorum-state` is not written.
     KeepsNoVote,
     /// Records are not synced.
     NeverSyncs,
 }
 
-impl BrokenPromise {
+impl ContractViolation {
     pub const ALL: [Self; 2] = [Self::KeepsNoVote, Self::NeverSyncs];
 }
 
@@ -37,7 +37,7 @@ pub struct Summary {
 }
 
 /// Runs a seed.
-pub fn simulate(seed: u64, broken: Option<BrokenPromise>) -> Result<Summary, String> {
+pub fn simulate(seed: u64, broken: Option<ContractViolation>) -> Result<Summary, String> {
     let dice = Dice::new(seed);
     let nodes = nodes(&dice, broken);
     let is_set = |name| std::env::var_os(name).is_some();
@@ -67,7 +67,7 @@ pub fn simulate(seed: u64, broken: Option<BrokenPromise>) -> Result<Summary, Str
 }
 
 /// Creates the voters and, at random, extra controllers and a broker.
-fn nodes(dice: &Dice, broken: Option<BrokenPromise>) -> Vec<Node> {
+fn nodes(dice: &Dice, broken: Option<ContractViolation>) -> Vec<Node> {
     let voters = dice.pick(&[1, 2, 3, 3, 3, 4, 5]);
     let controllers = voters + dice.pick(&[0, 0, 1, 2]);
     let brokers = dice.pick(&[0, 1]);

@@ -24,11 +24,11 @@ pub fn schema(
     let open = Vec::new();
     let repeated = BTreeSet::new();
     let known = Known::default();
-    let mut understander = Understander { format, avro, open, repeated, known, records: 0 };
-    understander.schema(avro.root(), Surroundings { version, ..Surroundings::default() })
+    let mut mapper = SchemaMapper { format, avro, open, repeated, known, records: 0 };
+    mapper.schema(avro.root(), UsageContext { version, ..UsageContext::default() })
 }
 
-struct Understander<'a> {
+struct SchemaMapper<'a> {
     format: &'a Avro,
     avro: &'a AvroSchema,
     /// The records that enclose the current type.
@@ -42,7 +42,7 @@ struct Understander<'a> {
 
 /// Properties that a schema inherits from the context in which it is used.
 #[derive(Default)]
-struct Surroundings<'a> {
+struct UsageContext<'a> {
     is_optional: bool,
     default: Option<&'a Json>,
     version: Option<i32>,
@@ -74,8 +74,8 @@ pub fn is_map_entry(avro: &AvroSchema, id: TypeId) -> bool {
     record.fields.len() == 2 && (is_named || avro.is_map_entry(id))
 }
 
-impl Understander<'_> {
-    fn schema(&mut self, id: TypeId, around: Surroundings<'_>) -> Result<Schema, ConnectError> {
+impl SchemaMapper<'_> {
+    fn schema(&mut self, id: TypeId, around: UsageContext<'_>) -> Result<Schema, ConnectError> {
         let avro = self.avro;
         let kind = avro.kind(id);
         let attributes = avro.attributes(id);
@@ -103,19 +103,19 @@ impl Understander<'_> {
     fn union(
         &mut self,
         branches: &[TypeId],
-        around: Surroundings<'_>,
+        around: UsageContext<'_>,
     ) -> Result<Schema, ConnectError> {
         let avro = self.avro;
         let is_null = |id: &TypeId| matches!(avro.kind(*id), Kind::Primitive(Primitive::Null));
         let others: Vec<TypeId> = branches.iter().filter(|id| !is_null(id)).copied().collect();
         let has_null = others.len() < branches.len();
         if let [only] = others.as_slice() {
-            let around = Surroundings { is_optional: has_null, default: None, ..around };
+            let around = UsageContext { is_optional: has_null, default: None, ..around };
             return self.schema(*only, around);
         }
         let mut fields = Vec::new();
         for branch in others {
-            let inner = Surroundings { is_optional: true, ..Surroundings::default() };
+            let inner = UsageContext { is_optional: true, ..UsageContext::default() };
             let name = branch_name(self.format, avro.kind(branch));
             fields.push(Field::new(name, self.schema(branch, inner)?));
         }
@@ -187,21 +187,21 @@ impl Understander<'_> {
                     return Err(ConnectError::data("map entries must be records"));
                 };
                 let [key, value] = [0, 1].map(|index| entry.fields[index].schema);
-                let key = self.schema(key, Surroundings::default())?;
-                Schema::map(key.into(), self.schema(value, Surroundings::default())?.into())
+                let key = self.schema(key, UsageContext::default())?;
+                Schema::map(key.into(), self.schema(value, UsageContext::default())?.into())
             }
             Kind::Array(items) => {
-                Schema::array(self.schema(*items, Surroundings::default())?.into())
+                Schema::array(self.schema(*items, UsageContext::default())?.into())
             }
             Kind::Map(values) => {
-                let values = self.schema(*values, Surroundings::default())?;
+                let values = self.schema(*values, UsageContext::default())?;
                 Schema::map(Schema::new(SchemaType::String).into(), values.into())
             }
             Kind::Record(named, record) => {
                 let name = named.name.full();
-                if let Some(place) = self.open.iter().position(|open| *open == id) {
+                if let Some(depth) = self.open.iter().position(|open| *open == id) {
                     self.repeated.insert(id);
-                    self.known.lead_to(place);
+                    self.known.lead_to(depth);
                     return Ok(Schema::repeated(name));
                 }
                 if let Some(known) = self.known.get(&id) {
@@ -236,7 +236,7 @@ impl Understander<'_> {
         let mut fields = Vec::with_capacity(record.fields.len());
         for field in &record.fields {
             let default = field.default.as_ref().filter(|default| **default != Json::Null);
-            let around = Surroundings { default, ..Surroundings::default() };
+            let around = UsageContext { default, ..UsageContext::default() };
             let mut schema = self.schema(field.schema, around)?;
             // When a named type is reused, its parameters are stored on the field.
             let own = field.attributes.get("connect.parameters").and_then(Json::as_object);
@@ -250,7 +250,7 @@ impl Understander<'_> {
         Ok(fields)
     }
 
-    fn add_meta(&self, schema: &mut Schema, attributes: &Members, around: &Surroundings<'_>) {
+    fn add_meta(&self, schema: &mut Schema, attributes: &Members, around: &UsageContext<'_>) {
         let version =
             whole(attributes, "connect.version").and_then(|version| version.try_into().ok());
         schema.version = version.or(schema.version).or(around.version);

@@ -69,9 +69,9 @@ impl Protobuf {
     ) -> Result<Schema, ConnectError> {
         let full = message.full_name().to_owned();
         let name = if self.is_enhanced { message.full_name() } else { message.name() };
-        if let Some(place) = open.messages.iter().position(|open| *open == full) {
+        if let Some(depth) = open.messages.iter().position(|open| *open == full) {
             open.repeated.insert(full.clone());
-            open.known.lead_to(place);
+            open.known.lead_to(depth);
             return Ok(Schema::repeated(full).named(name));
         }
         if let Some(known) = open.known.get(&full) {

@@ -106,11 +106,11 @@ impl Assignment {
 
 /// Returns each member's assignment, which names the leader for that member's topic.
 pub(super) fn elect_each(members: &[(String, Identity)]) -> Vec<(String, Assignment)> {
-    let told = members.iter().map(|(member_id, identity)| {
+    let assignments = members.iter().map(|(member_id, identity)| {
         let peers = members.iter().filter(|(_, peer)| peer.shares_topic_with(identity));
         (member_id.clone(), elect(&peers.cloned().collect::<Vec<_>>()))
     });
-    told.collect()
+    assignments.collect()
 }
 
 /// Elects the current leader if there is exactly one, and otherwise the eligible instance with the
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn instance_that_writes_goes_on_and_the_lowest_address_begins() {
+    fn election_prefers_the_current_leader_then_the_lowest_address() {
         for (members, expected) in [
             (vec![member("a", 8082, true, false), member("b", 8081, true, false)], Some("b")),
             (vec![member("a", 8082, true, true), member("b", 8081, true, false)], Some("a")),
@@ -166,9 +166,10 @@ mod tests {
             (id, Identity { topic: topic.to_owned(), ..identity })
         };
         let members = [on("_a", "a", 1), on("_b", "b", 2), on("_b", "c", 3)];
-        let told = elect_each(&members);
-        let told: Vec<_> = told.iter().map(|(_, told)| told.master.as_deref()).collect();
-        assert_eq!(told, [Some("a"), Some("b"), Some("b")]);
+        let assignments = elect_each(&members);
+        let assignments: Vec<_> =
+            assignments.iter().map(|(_, assignments)| assignments.master.as_deref()).collect();
+        assert_eq!(assignments, [Some("a"), Some("b"), Some("b")]);
     }
 
     #[test]

@@ -23,12 +23,12 @@ use crate::error::{Refusal, Repeat};
 use crate::service::Service;
 
 /// How long a write is retried.
-const PATIENCE: Duration = Duration::from_secs(20);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Backoff between attempts, which lets a competing instance finish its own writes.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Timeout for fetching the topic's end offset before a 404 is returned.
-const LOOK_AGAIN_MAX: Duration = Duration::from_millis(100);
+const END_OFFSET_TIMEOUT: Duration = Duration::from_millis(100);
 /// Timeout for catching up to that end offset.
 const READ_MAX: Duration = Duration::from_secs(2);
 
@@ -59,7 +59,7 @@ pub(super) async fn to_writer(
         Ok(service) => service,
         Err(refusal) => return refusal.into_response(),
     };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + RETRY_TIMEOUT;
     loop {
         let leader = match writer_for(service, &parts).await {
             Ok(leader) => leader,
@@ -76,10 +76,10 @@ pub(super) async fn to_writer(
         let repeat = response.extensions().get::<Repeat>().copied();
         let may_repeat = match repeat {
             None | Some(Repeat::Never) => false,
-            Some(Repeat::IfSame) => is_same_again(&parts),
+            Some(Repeat::IfIdempotent) => is_idempotent(&parts),
             Some(Repeat::Always) => true,
         };
-        if repeat == Some(Repeat::IfSame) {
+        if repeat == Some(Repeat::IfIdempotent) {
             parts.headers.insert(REPEATED, HeaderValue::from_static("true"));
         }
         if !may_repeat || Instant::now() > deadline {
@@ -91,7 +91,7 @@ pub(super) async fn to_writer(
 
 /// Returns true if repeating a successful request gives the same response, which is not the case
 /// for a DELETE.
-fn is_same_again(parts: &Parts) -> bool {
+fn is_idempotent(parts: &Parts) -> bool {
     parts.method != Method::DELETE
 }
 
@@ -143,8 +143,8 @@ async fn forward(
     let answer = tokio::select! {
         answer = service.http.exchange(request, limit) => answer,
         // A hung process or a failed machine may never close the connection.
-        () = service.election().await.ended(leader), if is_same_again(parts) => {
-            return failed(Repeat::IfSame, &"another instance was elected");
+        () = service.election().await.ended(leader), if is_idempotent(parts) => {
+            return failed(Repeat::IfIdempotent, &"another instance was elected");
         }
     };
     match answer {
@@ -164,12 +164,12 @@ async fn forward(
             None
         }
         Err(error @ HttpError::Connect { .. }) => failed(Repeat::Always, &error),
-        Err(error) => failed(Repeat::IfSame, &error),
+        Err(error) => failed(Repeat::IfIdempotent, &error),
     }
 }
 
 /// Retries a read that returned 404 if another instance has written new records in the meantime.
-pub(super) async fn look_again(
+pub(super) async fn retry_not_found(
     State(app): State<Arc<App>>,
     request: Request,
     next: Next,
@@ -189,7 +189,7 @@ pub(super) async fn look_again(
         return response;
     }
     // If the brokers do not respond, fall back to the local result.
-    let end = tokio::time::timeout(LOOK_AGAIN_MAX, service.store.committed_end()).await;
+    let end = tokio::time::timeout(END_OFFSET_TIMEOUT, service.store.committed_end()).await;
     let Ok(Ok(end)) = end else { return response };
     if end <= position {
         return response;

@@ -399,7 +399,7 @@ service Orders {
     }
 
     #[test]
-    fn unknown_type_is_refused_with_its_place() {
+    fn unknown_type_is_rejected_with_its_position() {
         let error =
             ProtobufSchema::parse("syntax = \"proto3\";\nmessage A { B b = 1; }", &[]).unwrap_err();
         assert_eq!(error.0, "2:13: Could not resolve type: B");

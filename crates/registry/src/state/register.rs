@@ -28,7 +28,7 @@ pub struct Registered {
 }
 
 /// A schema from a request, parsed and converted to its stored form.
-struct Sought<'r> {
+struct RequestedSchema<'r> {
     registry: &'r Registry,
     context: String,
     content: Content,
@@ -37,7 +37,7 @@ struct Sought<'r> {
     parsed: ParsedSchema,
 }
 
-impl Sought<'_> {
+impl RequestedSchema<'_> {
     /// Returns true if this schema matches `known`, which is version `number` of a subject.
     fn is(&self, known: &Content, number: i32) -> bool {
         let texts = [Some(&self.content), self.earlier.as_ref()];
@@ -97,7 +97,7 @@ impl Registry {
             request
         };
         let is_checked = id.is_none() && config.validate_new_schemas != Some(false);
-        let sought = self.understand(subject, request, &config, is_checked)?;
+        let sought = self.parse_request(subject, request, &config, is_checked)?;
         let mut versions = stored.into_iter().flatten().filter(|(_, version)| !version.deleted);
         let known = versions.rfind(|(number, known)| {
             version.is_none()
@@ -112,7 +112,7 @@ impl Registry {
             Some(id) => self.import(subject, &sought, id, given.map_or(next, Ok)?)?,
             None => {
                 let next = next?;
-                let Sought { mut content, earlier, parsed, .. } = sought;
+                let RequestedSchema { mut content, earlier, parsed, .. } = sought;
                 if given.is_some_and(|version| version != next) {
                     return Err(RegistryError::new(
                         ErrorCode::InvalidSchema,
@@ -175,7 +175,7 @@ impl Registry {
         if is_changed || request.schema.trim().is_empty() || self.stored(subject).is_none() {
             return Ok(None);
         }
-        let sought = self.understand(subject, request.clone(), config, false)?;
+        let sought = self.parse_request(subject, request.clone(), config, false)?;
         let stored = self.stored(subject).into_iter().flatten().rev();
         let mut undeleted = stored.filter(|(_, version)| !version.deleted);
         let latest_only = if version == Some(-1) { 1 } else { usize::MAX };
@@ -299,7 +299,7 @@ impl Registry {
     fn import(
         &self,
         subject: &Subject,
-        sought: &Sought<'_>,
+        sought: &RequestedSchema<'_>,
         id: i32,
         version: i32,
     ) -> Result<(Registered, Content), RegistryError> {
@@ -357,8 +357,8 @@ impl Registry {
         deleted: bool,
     ) -> Result<Option<(i32, &Version)>, RegistryError> {
         let normalize = request.normalize.or(config.normalize).unwrap_or_default();
-        let sought = self.understand(subject, request, config, false)?;
-        let Sought { content, parsed, .. } = &sought;
+        let sought = self.parse_request(subject, request, config, false)?;
+        let RequestedSchema { content, parsed, .. } = &sought;
         let stored = || {
             let stored = self.stored(subject).into_iter().flatten().rev();
             stored.filter(|(_, version)| deleted || !version.deleted)
@@ -404,8 +404,8 @@ impl Registry {
         }
         let is_checked = config.validate_new_schemas != Some(false);
         let Some(version) = version else {
-            let Sought { content, parsed, .. } =
-                self.understand(subject, request, &config, is_checked)?;
+            let RequestedSchema { content, parsed, .. } =
+                self.parse_request(subject, request, &config, is_checked)?;
             return Ok(self.compatibility_with_all(subject, &content, &parsed, &config));
         };
         let previous = match (self.version(subject, version, false), version) {
@@ -416,8 +416,8 @@ impl Registry {
                 return Err(RegistryError::version_not_found(number));
             }
         };
-        let Sought { content, parsed, .. } =
-            self.understand(subject, request, &config, is_checked)?;
+        let RequestedSchema { content, parsed, .. } =
+            self.parse_request(subject, request, &config, is_checked)?;
         let known = previous.map(|(_, version)| &*version.content);
         let mut found = reserved_differences((&content, &parsed), known, &config);
         found.extend(
@@ -482,13 +482,13 @@ impl Registry {
     }
 
     /// Parses the schema in a request and converts it to its stored form.
-    fn understand(
+    fn parse_request(
         &self,
         subject: &Subject,
         request: SchemaRequest,
         config: &Config,
         new: bool,
-    ) -> Result<Sought<'_>, RegistryError> {
+    ) -> Result<RequestedSchema<'_>, RegistryError> {
         let SchemaRequest {
             schema_type, schema, references, metadata, rule_set, normalize, ..
         } = request;
@@ -522,7 +522,7 @@ impl Registry {
             parsed.earlier_text(is_normalized).map(|schema| Content { schema, ..content.clone() });
         let registry = self;
         let context = subject.context.clone();
-        Ok(Sought { registry, context, content, earlier, parsed })
+        Ok(RequestedSchema { registry, context, content, earlier, parsed })
     }
 
     /// Returns the canonical text of a stored schema if it differs from the stored text. Earlier

@@ -34,15 +34,15 @@ impl Manifest {
         if manifest.get("encryption").is_some_and(|encryption| !encryption.is_null()) {
             return Err("the segment is encrypted (rsm.config.encryption.enabled), which Ottla does not read".to_owned());
         }
-        let places = member(&manifest, "segmentIndexes")?;
+        let locations = member(&manifest, "segmentIndexes")?;
         let [offset, time, producer_snapshot, leader_epochs, transaction] =
             INDEX_NAMES.map(|name| {
-                let place = member(places, name)?;
-                if place.is_null() {
+                let location = member(locations, name)?;
+                if location.is_null() {
                     return Ok(Bytes::new());
                 }
-                let position = number(place, "position")? as usize;
-                let size = number(place, "size")? as usize;
+                let position = number(location, "position")? as usize;
+                let size = number(location, "size")? as usize;
                 let index =
                     indexes.get(position..position + size).map(|index| indexes.slice_ref(index));
                 index.ok_or_else(|| format!("the index {name} ends beyond its object"))
@@ -79,11 +79,11 @@ pub(crate) fn pack(
         Some(transaction).filter(|index| !index.is_empty()),
     ];
     let mut joined = Vec::with_capacity(indexes.bytes());
-    let places = Json::object(INDEX_NAMES.into_iter().zip(all).map(|(name, index)| {
+    let locations = Json::object(INDEX_NAMES.into_iter().zip(all).map(|(name, index)| {
         let Some(index) = index else { return (name, Json::Null) };
-        let place = [("position", joined.len()), ("size", index.len())];
+        let location = [("position", joined.len()), ("size", index.len())];
         joined.extend_from_slice(index);
-        (name, Json::object(place.map(|(name, value)| (name, Json::Integer(value as i64)))))
+        (name, Json::object(location.map(|(name, value)| (name, Json::Integer(value as i64)))))
     }));
     let final_bytes = segment.bytes.checked_sub(1).map_or(0, |last| last % CHUNK_BYTES + 1);
     let chunks = Json::object([
@@ -96,7 +96,7 @@ pub(crate) fn pack(
     let manifest = Json::object([
         ("version", Json::from("1")),
         ("chunkIndex", chunks),
-        ("segmentIndexes", places),
+        ("segmentIndexes", locations),
         ("compression", Json::Boolean(false)),
         ("remoteLogSegmentMetadata", describe(partition, segment, broker_id, now_ms)),
     ]);

@@ -121,7 +121,7 @@ async fn segment_of_an_open_transaction_is_not_copied() {
 async fn outage_of_hours_adds_one_try_to_the_topic_and_keeps_the_disk() {
     let world = World::new(1);
     let (node, mut leader) = leader_with(&world, config(400), nothing_local());
-    world.store.go_away(HOUR * 5);
+    world.store.start_outage(HOUR * 5);
     for _ in 0..10 {
         assert!(matches!(leader.copy(&node.handle()).await, Err(Error::Store(_))));
         assert!(matches!(leader.expire(&node.handle()).await, Err(Error::Store(_))));

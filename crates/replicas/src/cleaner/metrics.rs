@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_log::CleanerStats;
 use parking_lot::Mutex;
 
-use super::schedule::{Outlook, Uncleanable};
+use super::schedule::{ScanSummary, Uncleanable};
 use super::threads::Shared;
 
 /// The last run of each thread.
@@ -54,7 +54,7 @@ impl CleanerMetrics {
         let written: u64 = last.iter().map(|run| run.stats.bytes_written).sum();
         let recopied = if read == 0 { 0.0 } else { written as f64 / read as f64 };
         let longest = last.iter().map(|run| run.took).max().unwrap_or_default();
-        let Outlook { at_ms, dirty_ratio_max, delay_ms_max } = shared.schedule.outlook();
+        let ScanSummary { at_ms, dirty_ratio_max, delay_ms_max } = shared.schedule.scan_summary();
         let now_ms = shared.clock.now_ms();
         let paths = shared.partitions.directory_paths().map(|path| path.display().to_string());
         Report {

@@ -12,12 +12,12 @@ use ottla_supervision::Job;
 use parking_lot::Mutex;
 
 use crate::jobs::CLEANER;
-use crate::partition::CleaningTurn;
+use crate::partition::CleaningGuard;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
 
 /// Backoff before retrying a compaction that ran out of disk space.
-const ROOM_RETRY_MS: i64 = 30_000;
+const DISK_FULL_BACKOFF_MS: i64 = 30_000;
 
 /// The state of every log that is or was compacted.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ struct State {
     uncleanable: BTreeSet<LogId>,
     /// Logs whose compaction ran out of disk space, with the time of the next attempt.
     deferred: BTreeMap<LogId, i64>,
-    outlook: Outlook,
+    scan_summary: ScanSummary,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -46,7 +46,7 @@ struct Entry {
 
 /// The result of the last check of all logs.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Outlook {
+pub(super) struct ScanSummary {
     /// The time of the check.
     pub at_ms: Option<i64>,
     /// The highest dirty ratio of any log.
@@ -94,7 +94,7 @@ impl Schedule {
     /// Returns the dirtiest log that needs cleaning and is not already being cleaned.
     pub(super) fn next(&self, partitions: &ReplicaManager, now_ms: i64) -> Option<Arc<Partition>> {
         self.forget_unknown_partitions(partitions);
-        let mut outlook = Outlook { at_ms: Some(now_ms), ..Outlook::default() };
+        let mut scan_summary = ScanSummary { at_ms: Some(now_ms), ..ScanSummary::default() };
         let mut waiting: Vec<(f64, Arc<Partition>)> = Vec::new();
         for partition in partitions.all() {
             // Clean a rebuilt log from the start. Otherwise, tombstones could be removed while
@@ -106,13 +106,13 @@ impl Schedule {
                 self.cleaned(partitions, &partition, 0);
             }
             let Some(need) = self.need(&partition, now_ms) else { continue };
-            outlook.dirty_ratio_max = outlook.dirty_ratio_max.max(need.ratio());
-            outlook.delay_ms_max = outlook.delay_ms_max.max(need.delay_ms);
+            scan_summary.dirty_ratio_max = scan_summary.dirty_ratio_max.max(need.ratio());
+            scan_summary.delay_ms_max = scan_summary.delay_ms_max.max(need.delay_ms);
             if need.is_enough() && !partition.is_being_cleaned() {
                 waiting.push((need.ratio(), partition));
             }
         }
-        self.state.lock().outlook = outlook;
+        self.state.lock().scan_summary = scan_summary;
         let dirtiest = waiting.into_iter().max_by(|left, right| left.0.total_cmp(&right.0));
         dirtiest.map(|(_, partition)| partition)
     }
@@ -123,7 +123,7 @@ impl Schedule {
             let state = self.state.lock();
             // Never wait longer than the backoff, even if the clock was set back.
             let is_deferred = state.deferred.get(&id).is_some_and(|retry_ms| {
-                (1..=ROOM_RETRY_MS).contains(&retry_ms.saturating_sub(now_ms))
+                (1..=DISK_FULL_BACKOFF_MS).contains(&retry_ms.saturating_sub(now_ms))
             });
             if is_deferred || state.uncleanable.contains(&id) {
                 return None;
@@ -149,7 +149,7 @@ impl Schedule {
     pub(super) fn plan(
         &self,
         partition: &Partition,
-        _turn: &CleaningTurn<'_>,
+        _turn: &CleaningGuard<'_>,
         now_ms: i64,
     ) -> Option<Compaction> {
         let cleaned_to = self.cleaned_to(partition);
@@ -184,7 +184,7 @@ impl Schedule {
         let topic = partition.topic();
         let index = partition.index();
         tracing::warn!(%topic, partition = index, %error, "not enough disk space to compact a log, will retry");
-        let retry_ms = now_ms.saturating_add(ROOM_RETRY_MS);
+        let retry_ms = now_ms.saturating_add(DISK_FULL_BACKOFF_MS);
         self.job.failed(partition.name(), error);
         self.state.lock().deferred.insert(log_id(partition), retry_ms);
     }
@@ -199,7 +199,7 @@ impl Schedule {
     }
 
     /// Makes all uncleanable and deferred logs eligible again.
-    pub(super) fn forgive(&self) {
+    pub(super) fn clear_failures(&self) {
         let mut state = self.state.lock();
         state.uncleanable.clear();
         state.deferred.clear();
@@ -258,8 +258,8 @@ impl Schedule {
     }
 
     /// Returns the result of the last check of all logs.
-    pub(super) fn outlook(&self) -> Outlook {
-        self.state.lock().outlook
+    pub(super) fn scan_summary(&self) -> ScanSummary {
+        self.state.lock().scan_summary
     }
 
     /// Returns the totals of uncleanable logs for each directory.

@@ -74,7 +74,7 @@ impl Cleaner {
     /// Fails if a thread cannot be spawned.
     pub fn start(&self) -> io::Result<()> {
         self.shared.control.lock().is_started = true;
-        self.staff()
+        self.resize_pool()
     }
 
     /// Applies the `log.cleaner.*` settings, starting or stopping threads as needed.
@@ -92,12 +92,12 @@ impl Cleaner {
             }
             control.settings = settings;
         }
-        self.shared.schedule.forgive();
-        self.staff()
+        self.shared.schedule.clear_failures();
+        self.resize_pool()
     }
 
     /// Resizes the thread pool to the configured size, or to zero if the cleaner is not running.
-    fn staff(&self) -> io::Result<()> {
+    fn resize_pool(&self) -> io::Result<()> {
         let mut threads = self.threads.lock();
         let wanted = {
             let mut control = self.shared.control.lock();

@@ -7,7 +7,7 @@ use ottla_log::{Error, Pace};
 
 use super::metrics::Run;
 use super::threads::Shared;
-use crate::partition::CleaningTurn;
+use crate::partition::CleaningGuard;
 use crate::partition::Partition;
 
 /// How often a throttled thread checks whether it should stop.
@@ -42,13 +42,13 @@ pub(super) fn clean_next(shared: &Shared, is_stopped: &dyn Fn() -> bool, number:
     true
 }
 
-fn clean(reins: &RunControl<'_>, partition: &Partition, number: usize, now_ms: i64) {
-    let RunControl { shared, turn, .. } = *reins;
+fn clean(run_control: &RunControl<'_>, partition: &Partition, number: usize, now_ms: i64) {
+    let RunControl { shared, turn, .. } = *run_control;
     let Some(plan) = shared.schedule.plan(partition, turn, now_ms) else { return };
     let topic = partition.topic();
     let index = partition.index();
     let begun = shared.clock.monotonic();
-    let cleaned = match plan.run(&shared.settings().memory(), now_ms, reins) {
+    let cleaned = match plan.run(&shared.settings().memory(), now_ms, run_control) {
         Ok(cleaned) => cleaned,
         Err(Error::Stopped { .. }) => return,
         // The partition was deleted with its files.
@@ -99,7 +99,7 @@ struct MapTooSmall;
 /// Throttles a compaction, and aborts it when its thread or partition is stopped.
 struct RunControl<'a> {
     shared: &'a Shared,
-    turn: &'a CleaningTurn<'a>,
+    turn: &'a CleaningGuard<'a>,
     is_stopped: &'a dyn Fn() -> bool,
 }
 

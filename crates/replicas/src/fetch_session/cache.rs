@@ -24,7 +24,7 @@ pub(super) const PARTITIONS_MAX: usize = 1_000_000;
 
 /// A session's priority for staying cached. Followers outrank consumers, and larger sessions
 /// outrank smaller sessions.
-type Worth = (bool, usize, i32);
+type EvictionRank = (bool, usize, i32);
 
 #[derive(Debug)]
 struct Slot {
@@ -36,7 +36,7 @@ struct Slot {
 }
 
 impl Slot {
-    fn worth(&self, id: i32) -> Worth {
+    fn eviction_rank(&self, id: i32) -> EvictionRank {
         (self.privileged, self.size, id)
     }
 }
@@ -45,8 +45,8 @@ impl Slot {
 pub(super) struct Slots {
     sessions: HashMap<i32, Slot>,
     by_use: BTreeSet<(i64, i32)>,
-    evictable_by_all: BTreeSet<Worth>,
-    evictable_by_followers: BTreeSet<Worth>,
+    evictable_by_all: BTreeSet<EvictionRank>,
+    evictable_by_followers: BTreeSet<EvictionRank>,
     partitions: usize,
     evictions: u64,
 }
@@ -111,7 +111,7 @@ impl FetchSessions {
         let slot = Slot { session, privileged, created_ms: now_ms, used_ms: now_ms, size };
         slots.by_use.insert((now_ms, id));
         if !privileged {
-            slots.evictable_by_followers.insert(slot.worth(id));
+            slots.evictable_by_followers.insert(slot.eviction_rank(id));
         }
         slots.partitions += size;
         slots.sessions.insert(id, slot);
@@ -127,8 +127,8 @@ impl Slots {
     pub(super) fn remove(&mut self, id: i32) -> bool {
         let Some(slot) = self.sessions.remove(&id) else { return false };
         self.by_use.remove(&(slot.used_ms, id));
-        self.evictable_by_all.remove(&slot.worth(id));
-        self.evictable_by_followers.remove(&slot.worth(id));
+        self.evictable_by_all.remove(&slot.eviction_rank(id));
+        self.evictable_by_followers.remove(&slot.eviction_rank(id));
         self.partitions -= slot.size;
         true
     }
@@ -138,8 +138,8 @@ impl Slots {
     pub(super) fn touch(&mut self, id: i32, size: usize, now_ms: i64) {
         let Some(slot) = self.sessions.get_mut(&id) else { return };
         self.by_use.remove(&(slot.used_ms, id));
-        self.evictable_by_all.remove(&slot.worth(id));
-        self.evictable_by_followers.remove(&slot.worth(id));
+        self.evictable_by_all.remove(&slot.eviction_rank(id));
+        self.evictable_by_followers.remove(&slot.eviction_rank(id));
         self.partitions = self.partitions - slot.size + size;
         let has_grown_too_large = size > slot.size && self.partitions > PARTITIONS_MAX;
         slot.used_ms = now_ms;
@@ -147,10 +147,10 @@ impl Slots {
         self.by_use.insert((now_ms, id));
         let is_old = now_ms - slot.created_ms > EVICTION_MS;
         if is_old {
-            self.evictable_by_all.insert(slot.worth(id));
+            self.evictable_by_all.insert(slot.eviction_rank(id));
         }
         if is_old || !slot.privileged {
-            self.evictable_by_followers.insert(slot.worth(id));
+            self.evictable_by_followers.insert(slot.eviction_rank(id));
         }
         if has_grown_too_large {
             self.remove(id);

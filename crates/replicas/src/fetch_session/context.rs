@@ -61,7 +61,7 @@ impl Opened {
     /// Takes the partitions to read. For a full request they are cloned, because `close` still
     /// needs them.
     #[must_use]
-    pub fn take_asked(&mut self) -> Vec<PartitionToRead> {
+    pub fn take_partitions_to_read(&mut self) -> Vec<PartitionToRead> {
         match self.kind {
             RequestKind::Full { .. } => self.asked.clone(),
             RequestKind::Sessionless | RequestKind::Incremental { .. } => {
@@ -154,7 +154,7 @@ impl FetchSessions {
         })
     }
 
-    /// Finishes a request by removing unchanged partitions from `answers`. Returns the session ID
+    /// Finishes a request by removing unchanged partitions from `responses`. Returns the session ID
     /// for the response.
     ///
     /// # Errors
@@ -163,7 +163,7 @@ impl FetchSessions {
     pub fn close<Answer>(
         &self,
         opened: Opened,
-        answers: &mut Vec<(PartitionKey, Answer)>,
+        responses: &mut Vec<(PartitionKey, Answer)>,
         state_of: impl Fn(&Answer) -> ReportedState,
         now_ms: i64,
         random: impl FnMut() -> u64,
@@ -174,7 +174,7 @@ impl FetchSessions {
                 let mut session = Session::new(uses_topic_ids);
                 let mut asked: HashMap<_, _> =
                     opened.asked.into_iter().map(|asked| (asked.key.clone(), asked)).collect();
-                for (key, answer) in answers.iter() {
+                for (key, answer) in responses.iter() {
                     if let Some(PartitionToRead { topic, request, .. }) = asked.remove(key) {
                         session.set(key, topic.as_ref(), request);
                         session.remember(key, &state_of(answer));
@@ -187,7 +187,7 @@ impl FetchSessions {
                 if session.epoch != expected_epoch {
                     return Err((ErrorCode::InvalidFetchSessionEpoch, id));
                 }
-                answers.retain(|(key, answer)| session.update(key, &state_of(answer)));
+                responses.retain(|(key, answer)| session.update(key, &state_of(answer)));
                 Ok(id)
             }
         }
@@ -204,7 +204,7 @@ fn listed(
     let mut asked: Vec<PartitionToRead> = Vec::with_capacity(partitions.len());
     for (key, request) in partitions {
         match places.get(&key) {
-            Some(&place) => asked[place].request = request,
+            Some(&index) => asked[index].request = request,
             None => {
                 places.insert(key.clone(), asked.len());
                 asked.push(PartitionToRead { topic: resolve(&key.topic), key, request });

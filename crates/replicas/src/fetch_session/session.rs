@@ -67,7 +67,7 @@ pub struct Session {
     pub(super) uses_topic_ids: bool,
     places: HashMap<PartitionKey, u64>,
     line: BTreeMap<u64, Cached>,
-    next_place: u64,
+    next_rank: u64,
 }
 
 impl Session {
@@ -91,7 +91,7 @@ impl Session {
 
     /// Adds a partition, or changes its fetch parameters.
     pub fn set(&mut self, key: &PartitionKey, name: Option<&Arc<str>>, request: PartitionRequest) {
-        if let Some(cached) = self.places.get(key).and_then(|place| self.line.get_mut(place)) {
+        if let Some(cached) = self.places.get(key).and_then(|rank| self.line.get_mut(rank)) {
             // A follower discards any response from the previous leader epoch, including its
             // offsets.
             if request.is_from_follower()
@@ -102,9 +102,9 @@ impl Session {
             cached.request = request;
             return;
         }
-        let place = self.next_place;
-        self.next_place += 1;
-        self.places.insert(key.clone(), place);
+        let rank = self.next_rank;
+        self.next_rank += 1;
+        self.places.insert(key.clone(), rank);
         let name = name.cloned();
         let cached = Cached {
             key: key.clone(),
@@ -113,13 +113,13 @@ impl Session {
             high_watermark: UNREPORTED,
             log_start_offset: UNREPORTED,
         };
-        self.line.insert(place, cached);
+        self.line.insert(rank, cached);
     }
 
     /// Removes a partition.
     pub fn forget(&mut self, key: &PartitionKey) {
-        if let Some(place) = self.places.remove(key) {
-            self.line.remove(&place);
+        if let Some(rank) = self.places.remove(key) {
+            self.line.remove(&rank);
         }
     }
 
@@ -140,25 +140,25 @@ impl Session {
 
     /// Remembers the state of a partition in a full response.
     pub fn remember(&mut self, key: &PartitionKey, state: &ReportedState) {
-        if let Some(cached) = self.places.get(key).and_then(|place| self.line.get_mut(place)) {
+        if let Some(cached) = self.places.get(key).and_then(|rank| self.line.get_mut(rank)) {
             cached.remember(state);
         }
     }
 
     /// Returns true when an incremental response must include the partition, and remembers its state.
     pub fn update(&mut self, key: &PartitionKey, state: &ReportedState) -> bool {
-        let Some(place) = self.places.get_mut(key) else { return false };
-        let Some(cached) = self.line.get_mut(place) else { return false };
+        let Some(rank) = self.places.get_mut(key) else { return false };
+        let Some(cached) = self.line.get_mut(rank) else { return false };
         let mut must_include = state.has_records || state.is_urgent || state.has_error;
         must_include |= cached.high_watermark != state.high_watermark;
         must_include |= cached.log_start_offset != state.log_start_offset;
         cached.remember(state);
         if state.has_records
-            && let Some(cached) = self.line.remove(place)
+            && let Some(cached) = self.line.remove(rank)
         {
-            *place = self.next_place;
-            self.next_place += 1;
-            self.line.insert(*place, cached);
+            *rank = self.next_rank;
+            self.next_rank += 1;
+            self.line.insert(*rank, cached);
         }
         must_include
     }

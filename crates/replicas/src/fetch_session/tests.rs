@@ -56,18 +56,18 @@ const QUIET: ReportedState = ReportedState {
     is_urgent: false,
 };
 
-/// Sends a request and responds for each partition with the state returned by `tell`. Returns the
+/// Sends a request and responds for each partition with the state returned by `state_for`. Returns the
 /// session ID and the partitions in the response.
 fn round(
     sessions: &FetchSessions,
     request: SessionRequest,
     now_ms: i64,
-    tell: impl Fn(&PartitionKey) -> ReportedState,
+    state_for: impl Fn(&PartitionKey) -> ReportedState,
 ) -> Result<(i32, Vec<PartitionKey>), ErrorCode> {
     let mut opened = sessions.open(request, now_ms, resolve)?;
-    let asked = opened.take_asked();
+    let asked = opened.take_partitions_to_read();
     let mut answers: Vec<(PartitionKey, ReportedState)> =
-        asked.iter().map(|asked| (asked.key.clone(), tell(&asked.key))).collect();
+        asked.iter().map(|asked| (asked.key.clone(), state_for(&asked.key))).collect();
     let mut next = now_ms.cast_unsigned() << 33;
     let random = || {
         next = next.wrapping_add(1 << 33);
@@ -106,9 +106,9 @@ fn incremental_responses_hold_only_changes() {
         let (session, mentioned) = round(&sessions, full, 0, |_| QUIET).expect("a new session");
         assert_ne!(session, NO_SESSION);
         assert_eq!(mentioned, [name("a", 0), name("a", 1)]);
-        let tell = |key: &PartitionKey| if key.partition == 1 { state } else { QUIET };
+        let state_for = |key: &PartitionKey| if key.partition == 1 { state } else { QUIET };
         let (same, mentioned) =
-            round(&sessions, request(session, 1, &[]), 0, tell).expect("an open session");
+            round(&sessions, request(session, 1, &[]), 0, state_for).expect("an open session");
         assert_eq!(same, session);
         let expected = if is_mentioned { vec![name("a", 1)] } else { vec![] };
         assert_eq!(mentioned, expected, "{what}");
@@ -192,7 +192,7 @@ fn sessions_add_change_and_forget_partitions() {
     let (session, _) = round(&sessions, full, 0, |_| QUIET).expect("a new session");
     let changed = request(session, 1, &[(name("a", 0), 5), (name("b", 0), 6)]);
     let mut opened = sessions.open(changed, 0, resolve).expect("an open session");
-    let asked = opened.take_asked();
+    let asked = opened.take_partitions_to_read();
     let asked: Vec<_> =
         asked.into_iter().map(|asked| (asked.key, asked.request.fetch_offset)).collect();
     assert_eq!(asked, [(name("a", 0), 5), (name("a", 1), 0), (name("b", 0), 6)]);
@@ -229,10 +229,11 @@ fn partitions_with_records_are_served_last() {
     let sessions = FetchSessions::new(10);
     let full = request(0, 0, &[(name("a", 0), 0), (name("a", 1), 0), (name("a", 2), 0)]);
     let (session, _) = round(&sessions, full, 0, |_| QUIET).expect("a new session");
-    let tell = |key: &PartitionKey| ReportedState { has_records: key.partition == 0, ..QUIET };
-    round(&sessions, request(session, 1, &[]), 0, tell).expect("an open session");
+    let state_for = |key: &PartitionKey| ReportedState { has_records: key.partition == 0, ..QUIET };
+    round(&sessions, request(session, 1, &[]), 0, state_for).expect("an open session");
     let mut opened = sessions.open(request(session, 2, &[]), 0, resolve).expect("open");
-    let order: Vec<_> = opened.take_asked().into_iter().map(|asked| asked.key.partition).collect();
+    let order: Vec<_> =
+        opened.take_partitions_to_read().into_iter().map(|asked| asked.key.partition).collect();
     assert_eq!(order, [1, 2, 0]);
 }
 
@@ -242,14 +243,16 @@ fn topic_ids_get_names_once_they_are_known() {
     let sessions = FetchSessions::new(10);
     let full = request(0, 0, &[(id(0), 0), (unknown.clone(), 0)]);
     let mut opened = sessions.open(full, 0, resolve).expect("full requests work");
-    let names: Vec<_> = opened.take_asked().into_iter().map(|asked| asked.topic).collect();
+    let names: Vec<_> =
+        opened.take_partitions_to_read().into_iter().map(|asked| asked.topic).collect();
     assert_eq!(names, [Some("seven".into()), None]);
     let mut answers = vec![(id(0), QUIET), (unknown, ReportedState { has_error: true, ..QUIET })];
     let session =
         sessions.close(opened, &mut answers, |state| *state, 0, || 5 << 33).expect("a new session");
     let next = SessionRequest { uses_topic_ids: true, ..request(session, 1, &[]) };
     let mut opened = sessions.open(next, 0, |_| Some("found".into())).expect("open");
-    let names: Vec<_> = opened.take_asked().into_iter().map(|asked| asked.topic).collect();
+    let names: Vec<_> =
+        opened.take_partitions_to_read().into_iter().map(|asked| asked.topic).collect();
     assert_eq!(names, [Some("seven".into()), Some("found".into())]);
 }
 
@@ -258,7 +261,7 @@ fn repeated_partitions_count_as_named_last() {
     let sessions = FetchSessions::new(10);
     let twice = request(0, -1, &[(name("a", 0), 1), (name("a", 1), 2), (name("a", 0), 3)]);
     let mut opened = sessions.open(twice, 0, resolve).expect("full requests work");
-    let asked = opened.take_asked();
+    let asked = opened.take_partitions_to_read();
     let asked: Vec<_> =
         asked.into_iter().map(|asked| (asked.key, asked.request.fetch_offset)).collect();
     assert_eq!(asked, [(name("a", 0), 3), (name("a", 1), 2)]);

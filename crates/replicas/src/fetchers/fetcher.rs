@@ -19,7 +19,7 @@ use super::failures::Failures;
 use super::followed::{Followed, FollowedPartition, Ready};
 use super::from_store::StartFromStore;
 use super::manager::Shared;
-use super::questions::Questions;
+use super::questions::LeaderEndpoint;
 use super::session::{FetchSession, RequestedPartition, SessionRequest};
 use crate::cluster::PartitionId;
 use crate::jobs::FETCH;
@@ -79,7 +79,7 @@ impl Fetcher {
                 fetched = self.fetch(&partitions) => fetched,
                 // Abandon the request, because the leader may be down and never respond.
                 () = all_left(&followed) => {
-                    self.begin_anew();
+                    self.reset_connection();
                     continue;
                 }
             };
@@ -88,7 +88,7 @@ impl Fetcher {
                 Err(error) => {
                     self.report(&error);
                     self.all_failed(&partitions, &error);
-                    self.begin_anew();
+                    self.reset_connection();
                     self.wait_until(Some(Instant::now() + self.shared.config.backoff)).await;
                 }
             }
@@ -109,7 +109,7 @@ impl Fetcher {
         }
     }
 
-    fn begin_anew(&mut self) {
+    fn reset_connection(&mut self) {
         self.connection = None;
         self.session.failed();
     }
@@ -323,7 +323,7 @@ impl Fetcher {
     /// Requests the leader's log start offset and log end offset.
     async fn leader_bounds(&self, followed: &FollowedPartition) -> Result<(i64, i64), String> {
         let connection = self.connection.as_ref().ok_or("the connection is closed")?;
-        let leader = Questions { shared: &self.shared, connection, followed };
+        let leader = LeaderEndpoint { shared: &self.shared, connection, followed };
         let end = leader.offset(timestamp::LATEST).await?;
         let start = leader.offset(timestamp::EARLIEST).await?;
         Ok((start, end))

@@ -84,7 +84,7 @@ impl Followed {
 
     /// Delays the next fetch of a partition until `at`.
     pub(super) fn back_off(&self, id: PartitionId, leader_epoch: i32, at: Instant) {
-        self.put_off(id, leader_epoch, Next::At(at));
+        self.set_next_fetch(id, leader_epoch, Next::At(at));
     }
 
     /// Resumes fetching at `at`, after another task has finished with the partition.
@@ -95,10 +95,10 @@ impl Followed {
 
     /// Pauses a partition until its leader epoch changes or it is resumed.
     pub(super) fn wait_for_metadata(&self, id: PartitionId, leader_epoch: i32) {
-        self.put_off(id, leader_epoch, Next::WithMetadata);
+        self.set_next_fetch(id, leader_epoch, Next::WithMetadata);
     }
 
-    fn put_off(&self, id: PartitionId, leader_epoch: i32, next: Next) {
+    fn set_next_fetch(&self, id: PartitionId, leader_epoch: i32, next: Next) {
         let mut partitions = self.partitions.lock();
         if let Some(known) = partitions.get_mut(&id)
             && known.leader_epoch == leader_epoch

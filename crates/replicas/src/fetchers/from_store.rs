@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::followed::{Followed, FollowedPartition};
 use super::manager::Shared;
-use super::questions::Questions;
+use super::questions::LeaderEndpoint;
 use crate::partition::{ReplicaLog, timestamp};
 use crate::remote::RemoteLogManager;
 
@@ -81,8 +81,11 @@ impl StartFromStore {
             .shared_for(self.leader, "remote storage")
             .await
             .map_err(|error| Error::Leader(error.to_string()))?;
-        let leader =
-            Questions { shared: &self.shared, connection: &connection, followed: &self.followed };
+        let leader = LeaderEndpoint {
+            shared: &self.shared,
+            connection: &connection,
+            followed: &self.followed,
+        };
         let log_start = leader.offset(timestamp::EARLIEST).await.map_err(Error::Leader)?;
         let mut fetch_from =
             leader.offset(timestamp::EARLIEST_LOCAL).await.map_err(Error::Leader)?;

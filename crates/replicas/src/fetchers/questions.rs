@@ -13,13 +13,13 @@ use super::followed::FollowedPartition;
 use super::manager::Shared;
 
 /// A client for one partition's leader. Errors are strings intended for logging.
-pub(super) struct Questions<'a> {
+pub(super) struct LeaderEndpoint<'a> {
     pub shared: &'a Shared,
     pub connection: &'a Connection,
     pub followed: &'a FollowedPartition,
 }
 
-impl Questions<'_> {
+impl LeaderEndpoint<'_> {
     /// Requests the offset for one of the special ListOffsets timestamps.
     pub async fn offset(&self, timestamp: i64) -> Result<i64, String> {
         let Self { shared, connection, followed } = self;

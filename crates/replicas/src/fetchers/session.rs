@@ -42,10 +42,10 @@ impl FetchSession {
         wanted: BTreeMap<PartitionId, RequestedPartition>,
     ) -> SessionRequest {
         let is_new = self.epoch == INITIAL_EPOCH;
-        let is_news = |(id, partition): &(&PartitionId, &RequestedPartition)| {
+        let has_changed = |(id, partition): &(&PartitionId, &RequestedPartition)| {
             is_new || self.sent.get(*id) != Some(*partition)
         };
-        let named = wanted.iter().filter(is_news).map(|(id, partition)| (*id, *partition));
+        let named = wanted.iter().filter(has_changed).map(|(id, partition)| (*id, *partition));
         let forgotten = self.sent.keys().filter(|id| !is_new && !wanted.contains_key(*id));
         let request = SessionRequest {
             id: self.id,

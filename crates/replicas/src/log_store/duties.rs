@@ -100,7 +100,7 @@ impl Duties {
 
     /// Counts the partitions that have changed since their last snapshot and have neither a journal
     /// nor a new leader.
-    pub fn count_behind(&self) -> usize {
+    pub fn count_outdated_snapshots(&self) -> usize {
         let is_behind = |(partition, progress): &(Arc<Partition>, Progress)| {
             matches!(progress.phase, Phase::Snapshots | Phase::Switching)
                 && progress.lag(partition).is_some()

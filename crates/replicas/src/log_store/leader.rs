@@ -33,7 +33,7 @@ const CATCH_UP_ROUNDS_MAX: usize = 20;
 /// Maximum retry backoff.
 const PAUSE_MAX: Duration = Duration::from_secs(3);
 /// Maximum number of attempts at the final snapshot.
-const LAST_TRIES_MAX: usize = 3;
+const FINAL_SNAPSHOT_ATTEMPTS_MAX: usize = 3;
 
 /// The object storage task of one partition leader.
 pub(super) struct LeaderTask {
@@ -122,7 +122,7 @@ impl LeaderTask {
             return;
         }
         self.retries = Retries::new(PAUSE_MAX);
-        for _ in 0..LAST_TRIES_MAX {
+        for _ in 0..FINAL_SNAPSHOT_ATTEMPTS_MAX {
             let Err(failure) = self.snapshot().await else { return };
             if matches!(failure, Error::Over) || !self.may_retry(failure).await {
                 return;
@@ -154,7 +154,7 @@ impl LeaderTask {
     /// Recovers the log from object storage and starts serving the partition.
     async fn take_over(&mut self) -> Result<(), Error> {
         let manager = Arc::clone(&self.manager);
-        let next = manager.claims.run(self.bring_up()).await?;
+        let next = manager.claims.run(self.recover_log()).await?;
         self.log.serve()?;
         self.progress.lock().phase = next;
         let partition = &self.leadership.partition;
@@ -166,7 +166,7 @@ impl LeaderTask {
         Ok(())
     }
 
-    async fn bring_up(&mut self) -> Result<Phase, Error> {
+    async fn recover_log(&mut self) -> Result<Phase, Error> {
         if !self.duty.is_diskless {
             self.leader.recover().await?;
             return Ok(Phase::Snapshots);

@@ -121,7 +121,7 @@ impl ReplicaManager {
         manager.review(self);
         manager.is_ending.send_replace(true);
         let _ = timeout(LAST_SNAPSHOTS_TIMEOUT, manager.is_ending.closed()).await;
-        let partitions = manager.duties.count_behind();
+        let partitions = manager.duties.count_outdated_snapshots();
         if partitions > 0 {
             tracing::warn!(
                 partitions,

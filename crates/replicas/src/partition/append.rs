@@ -39,7 +39,7 @@ pub struct AppendFailure {
     pub code: ErrorCode,
     pub message: String,
     /// True if the response includes the message. As in Kafka, few errors do.
-    pub is_told: bool,
+    pub includes_message: bool,
     pub record_errors: Vec<RecordError>,
     /// The log start offset, or -1 if unknown.
     pub log_start_offset: i64,
@@ -50,13 +50,25 @@ impl AppendFailure {
     #[must_use]
     pub fn of(code: ErrorCode) -> Self {
         let message = code.message().to_owned();
-        Self { code, message, is_told: false, record_errors: Vec::new(), log_start_offset: -1 }
+        Self {
+            code,
+            message,
+            includes_message: false,
+            record_errors: Vec::new(),
+            log_start_offset: -1,
+        }
     }
 
     fn refused(refusal: Refusal, log: &Log) -> Self {
         let Refusal { code, message, record_errors } = refusal;
-        let is_told = !record_errors.is_empty();
-        Self { code, message, is_told, record_errors, log_start_offset: log.log_start_offset() }
+        let includes_message = !record_errors.is_empty();
+        Self {
+            code,
+            message,
+            includes_message,
+            record_errors,
+            log_start_offset: log.log_start_offset(),
+        }
     }
 }
 
@@ -105,8 +117,9 @@ impl Partition {
         let enough_replicas = state.isr_len() >= state.min_isr();
         // Object storage acts as a diskless partition's replica. Markers are still accepted so that
         // transactions can complete.
-        let is_store_away = state.stored.is_full() && append.origin == AppendOrigin::Client;
-        if append.required_acks == -1 && !enough_replicas || is_store_away {
+        let is_journal_backlog_full =
+            state.stored.is_full() && append.origin == AppendOrigin::Client;
+        if append.required_acks == -1 && !enough_replicas || is_journal_backlog_full {
             return Err(AppendFailure::of(ErrorCode::NotEnoughReplicas));
         }
         let options = LeaderAppend {
@@ -187,11 +200,11 @@ impl Partition {
     /// Returns a leadership error or `KAFKA_STORAGE_ERROR`.
     pub fn verify(
         &self,
-        wanted: Verifying,
+        request: Verifying,
         now_ms: i64,
     ) -> Result<Option<VerificationGuard>, ErrorCode> {
         let mut state = self.state.lock();
-        Ok(state.leader_log(self.identity.broker_id)?.verify(wanted, now_ms))
+        Ok(state.leader_log(self.identity.broker_id)?.verify(request, now_ms))
     }
 
     /// Returns true if everything below `offset` can be acknowledged. The records must be on all

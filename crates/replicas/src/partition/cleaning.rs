@@ -18,16 +18,16 @@ struct State {
 
 /// A guard that grants the exclusive right to compact a log.
 #[derive(Debug)]
-pub(crate) struct CleaningTurn<'a>(&'a Cleaning);
+pub(crate) struct CleaningGuard<'a>(&'a Cleaning);
 
 impl Cleaning {
-    pub(super) fn begin(&self) -> Option<CleaningTurn<'_>> {
+    pub(super) fn begin(&self) -> Option<CleaningGuard<'_>> {
         let mut state = self.state.lock();
         if state.is_running || state.is_over {
             return None;
         }
         state.is_running = true;
-        Some(CleaningTurn(self))
+        Some(CleaningGuard(self))
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -44,14 +44,14 @@ impl Cleaning {
     }
 }
 
-impl CleaningTurn<'_> {
+impl CleaningGuard<'_> {
     /// Returns true if the compaction should stop because the log is being closed or removed.
     pub(crate) fn is_over(&self) -> bool {
         self.0.state.lock().is_over
     }
 }
 
-impl Drop for CleaningTurn<'_> {
+impl Drop for CleaningGuard<'_> {
     fn drop(&mut self) {
         self.0.state.lock().is_running = false;
         self.0.ended.notify_all();

@@ -25,7 +25,7 @@ use tokio::sync::Notify;
 
 use super::Partition;
 use super::leadership::Role;
-use super::settings::StoreKeys;
+use super::settings::SnapshotSettings;
 use super::state::State;
 use super::stored::{Journaling, StoreDuty};
 use crate::log_store::Uploads;
@@ -34,7 +34,7 @@ use crate::waiters::{Until, Waiter};
 /// How long after the start of a failover produce requests wait instead of being rejected. Most
 /// failovers finish within this time, and a slow failover must not block the other partitions on a
 /// connection.
-const TAKE_OVER_PATIENCE: Duration = Duration::from_secs(2);
+const FAILOVER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 impl Partition {
     /// Returns true if this broker is the leader but cannot serve the partition, because it is
@@ -64,11 +64,11 @@ impl Partition {
 
     /// Returns how much longer a producer should wait for a failover to complete.
     #[must_use]
-    pub fn take_over_patience(&self) -> Duration {
+    pub fn remaining_failover_wait(&self) -> Duration {
         let Role::TakingOver(begun) = self.state.lock().leadership.role else {
             return Duration::ZERO;
         };
-        (begun + TAKE_OVER_PATIENCE).saturating_sub(self.cluster.now())
+        (begun + FAILOVER_WAIT_MAX).saturating_sub(self.cluster.now())
     }
 
     /// Like [`Partition::with_log`], but also returns `None` during a failover. Used for work that
@@ -86,7 +86,7 @@ impl Partition {
     }
 
     /// Applies the topic's settings for snapshots and the journal.
-    pub(crate) fn set_store_keys(&self, keys: StoreKeys) {
+    pub(crate) fn set_snapshot_settings(&self, keys: SnapshotSettings) {
         let mut state = self.state.lock();
         // The previous process may have exited after a failover but before the cleaner noticed it.
         state.stored.is_rebuilt |= keys.is_diskless && !state.stored.keys.is_diskless;
@@ -135,7 +135,7 @@ impl State {
 
     /// Commits the records that are in object storage if the ISR is too small for the high
     /// watermark to advance normally.
-    fn show_stored(&mut self) -> Result<(), ottla_log::Error> {
+    fn commit_uploaded(&mut self) -> Result<(), ottla_log::Error> {
         if self.isr_len() < self.min_isr()
             && let (Some(log), Some(journaling)) = (&mut self.log, &self.stored.journaling)
         {
@@ -204,7 +204,9 @@ impl LedLog {
         if !matches!(state.leadership.role, Role::TakingOver(_)) {
             return Err(Error::Over);
         }
-        if let Err(error) = partition.begin_to_lead(&mut state).and_then(|()| state.show_stored()) {
+        if let Err(error) =
+            partition.begin_to_lead(&mut state).and_then(|()| state.commit_uploaded())
+        {
             drop(state);
             partition.failed(&error);
             return Err(Error::Over);
@@ -212,7 +214,7 @@ impl LedLog {
         state.stored.lacks_records = false;
         partition.note_role(&state);
         partition.report_recovery(&mut state);
-        partition.call_followers(&state);
+        partition.wake_follower_fetches(&state);
         let flush_is_due = state.flush_is_due();
         drop(state);
         if flush_is_due {
@@ -220,7 +222,7 @@ impl LedLog {
         }
         partition.durable_end_moved(u64::MAX);
         partition.waiters.changed();
-        partition.cluster.review_duties();
+        partition.cluster.reconcile_storage_tasks();
         Ok(())
     }
 
@@ -286,7 +288,7 @@ impl LeaderLog for LedLog {
              a restore from a backup, the controller's log explains how the partition recovers"
         );
         partition.waiters.changed();
-        partition.cluster.review_duties();
+        partition.cluster.reconcile_storage_tasks();
     }
 
     fn wants_snapshot(&self) {

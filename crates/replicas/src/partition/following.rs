@@ -339,7 +339,7 @@ mod tests {
 
     /// The leader completes DeleteRecords based on this offset.
     #[tokio::test]
-    async fn raised_log_start_is_told_once_it_is_on_disk() {
+    async fn raised_log_start_is_reported_once_it_is_on_disk() {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         let raised = FetchedRecords { log_start_offset: 2, ..fetched(3, Bytes::new(), 3) };

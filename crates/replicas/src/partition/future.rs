@@ -100,10 +100,13 @@ impl Partition {
         })
     }
 
-    /// Detaches the future log if `is_meant` returns true for its directory.
-    pub(crate) fn take_future(&self, is_meant: impl Fn(usize) -> bool) -> Option<(Log, usize)> {
+    /// Detaches the future log if `matches_directory` returns true for its directory.
+    pub(crate) fn take_future(
+        &self,
+        matches_directory: impl Fn(usize) -> bool,
+    ) -> Option<(Log, usize)> {
         let mut future = self.future.lock();
-        if !is_meant(future.as_ref()?.slot.directory()) {
+        if !matches_directory(future.as_ref()?.slot.directory()) {
             return None;
         }
         let Future { log, slot } = future.take()?;
@@ -152,8 +155,8 @@ impl Partition {
         bytes_max: usize,
         now_ms: i64,
     ) -> Result<Promoted, CopyFailure> {
-        let mut place = self.future.lock();
-        let Some(future) = place.as_mut() else { return Ok(Promoted::Over) };
+        let mut guard = self.future.lock();
+        let Some(future) = guard.as_mut() else { return Ok(Promoted::Over) };
         let mut state = self.state.lock();
         let leader_epoch = state.leadership.leader_epoch();
         let has_epoch_begun = leader_epoch >= 0 && !state.leadership.is_withheld();
@@ -171,7 +174,7 @@ impl Partition {
         let tiering = log.tiering().copied();
         let highest_remote = log.highest_remote_offset();
         future.tried(|log| log.update_high_watermark(high_watermark))?;
-        let Some(Future { log: copy, slot }) = place.take() else { return Ok(Promoted::Over) };
+        let Some(Future { log: copy, slot }) = guard.take() else { return Ok(Promoted::Over) };
         let failed = |error: Error| {
             slot.report(&error);
             CopyFailure::Write(error)

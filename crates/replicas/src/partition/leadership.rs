@@ -271,7 +271,7 @@ impl Partition {
                 leadership => {
                     let election = Election {
                         leader_epoch: leadership.leader_epoch(),
-                        goes_on: is_unbroken && leadership.leading().is_some(),
+                        is_reelection: is_unbroken && leadership.leading().is_some(),
                         is_unclean: is_recovering && self.cluster.has_store(),
                     };
                     if stored.elected(election) {
@@ -420,7 +420,7 @@ impl Partition {
     }
 
     /// Prompts the followers to fetch immediately.
-    pub(super) fn call_followers(&self, state: &State) {
+    pub(super) fn wake_follower_fetches(&self, state: &State) {
         if state.leadership.is_replicated() {
             let now = self.cluster.now();
             self.cluster.handovers.note(now);

@@ -57,14 +57,14 @@ pub use state::{Partition, Usage};
 pub use tiering::Tier;
 pub use traffic::Traffic;
 
-pub(crate) use cleaning::CleaningTurn;
+pub(crate) use cleaning::CleaningGuard;
 pub(crate) use diskless::LedLog;
 pub(crate) use flush::Flusher;
 pub(crate) use following::{FetchedRecords, FollowFailure, FollowPosition};
 pub(crate) use future::{Copied, CopyFailure, Promoted};
 pub(crate) use journals::Journals;
 pub(crate) use leadership::Assignment;
-pub(crate) use settings::{KnownReplica, StoreKeys};
+pub(crate) use settings::{KnownReplica, SnapshotSettings};
 pub(crate) use state::{Identity, Services};
 pub(crate) use stored::StoreDuty;
 pub(crate) use tiering::ReplicaLog;

@@ -146,7 +146,7 @@ impl Partition {
         }
         match log.increment_log_start_offset(requested) {
             Ok(false) => {}
-            Ok(true) => self.call_followers(&state),
+            Ok(true) => self.wake_follower_fetches(&state),
             Err(AppendError::Refused(refusal)) => return Err(refusal.code),
             Err(AppendError::Fault(error)) => {
                 drop(state);

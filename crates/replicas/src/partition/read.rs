@@ -118,7 +118,7 @@ impl Partition {
                 log_start: request.log_start_offset,
             };
             self.follower_fetched(&mut state, fetch)?;
-            if !state.leadership.is_in_sync(replica) && self.sends_too_much() {
+            if !state.leadership.is_in_sync(replica) && self.is_leader_throttled() {
                 fetched.slice = Some(FileSlice::EMPTY);
             }
         }
@@ -134,7 +134,7 @@ impl Partition {
         self.cluster.throttles.leader.spend(topic, index, bytes, now);
     }
 
-    fn sends_too_much(&self) -> bool {
+    fn is_leader_throttled(&self) -> bool {
         let topic = self.topic();
         let index = self.index();
         let now = self.cluster.now();

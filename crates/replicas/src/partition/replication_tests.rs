@@ -12,7 +12,7 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::{InSyncDecision, InSyncProposal, Partition, PartitionRequest};
-use crate::fixture::replication::{FollowerFetch, LeaderAnswer, answer, next_fetch, take_in};
+use crate::fixture::replication::{FollowerFetch, LeaderResponse, answer, next_fetch, take_in};
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch};
 use crate::waiters::{Until, Waiter};
 
@@ -50,12 +50,12 @@ fn in_sync_set(topic_id: Uuid, isr: &[i32]) -> MetadataRecord {
 }
 
 /// Handles a follower fetch at `end` in the current leader epoch.
-fn fetch(partition: &Partition, end: i64, broker_epoch: i64) -> LeaderAnswer {
+fn fetch(partition: &Partition, end: i64, broker_epoch: i64) -> LeaderResponse {
     fetch_in(partition, 0..end, broker_epoch)
 }
 
 /// Like [`fetch`], for a follower whose log covers the range `log`.
-fn fetch_in(partition: &Partition, log: Range<i64>, broker_epoch: i64) -> LeaderAnswer {
+fn fetch_in(partition: &Partition, log: Range<i64>, broker_epoch: i64) -> LeaderResponse {
     let (_, leader_epoch) = partition.leader();
     let request = PartitionRequest {
         fetch_offset: log.end,
@@ -104,10 +104,10 @@ async fn replica_joins_with_the_epoch_of_its_registration_alone() {
     fixture.apply([registered(7, false)]);
     let before = fetch(&partition, 0, 5);
     assert!(
-        matches!(before, LeaderAnswer::Refused(ErrorCode::NotLeaderOrFollower)),
+        matches!(before, LeaderResponse::Refused(ErrorCode::NotLeaderOrFollower)),
         "from the process before, which may have had records that are lost: {before:?}"
     );
-    assert!(matches!(fetch(&partition, 0, 9), LeaderAnswer::Records { .. }));
+    assert!(matches!(fetch(&partition, 0, 9), LeaderResponse::Records { .. }));
     assert_eq!(partition.in_sync_proposal(), None, "the metadata does not have that process yet");
     fetch(&partition, 0, 7);
     let proposal = partition.in_sync_proposal().expect("it has everything");
@@ -120,7 +120,9 @@ async fn fenced_brokers_copy_and_are_not_in_sync() {
     let (_, partition) = leader(&mut fixture, "1", &[BROKER]);
     put(&partition, "x");
     fixture.apply([registered(7, true)]);
-    let LeaderAnswer::Records { records, .. } = fetch(&partition, 0, 7) else { panic!("refused") };
+    let LeaderResponse::Records { records, .. } = fetch(&partition, 0, 7) else {
+        panic!("refused")
+    };
     assert!(!records.is_empty());
     fetch(&partition, 1, 7);
     assert_eq!(partition.in_sync_proposal(), None);
@@ -211,7 +213,7 @@ async fn records_that_the_next_leader_commits_are_acknowledged_by_the_former_one
     assert!(partition.may_still_commit(&copied) && !partition.may_still_commit(&lost));
     let fetch = next_fetch(&partition, 1).expect("it follows");
     let answer =
-        LeaderAnswer::Records { records: Bytes::new(), high_watermark: 1, log_start_offset: 0 };
+        LeaderResponse::Records { records: Bytes::new(), high_watermark: 1, log_start_offset: 0 };
     assert!(take_in(&partition, &fetch, answer, START_MS));
     assert_eq!(partition.is_acknowledged(&copied, -1), Ok(true));
     assert_eq!(partition.is_acknowledged(&lost, -1), Err(ErrorCode::NotLeaderOrFollower));

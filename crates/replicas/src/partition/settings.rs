@@ -43,7 +43,7 @@ pub(crate) struct TopicTiering {
 
 /// A topic's snapshot and diskless settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct StoreKeys {
+pub(crate) struct SnapshotSettings {
     pub gets_snapshots: bool,
     /// `ottla.diskless.enable`.
     pub is_diskless: bool,
@@ -81,7 +81,7 @@ impl SettingsSource {
     pub fn topic(&self, image: &MetadataImage, topic: &str) -> TopicSettings {
         let own = image.configs.topic(topic).map(Arc::as_ref);
         let values = self.values(image);
-        InForce { own, layers: values.layers() }.settings()
+        EffectiveConfig { own, layers: values.layers() }.settings()
     }
 
     /// Returns a topic's effective tiered storage settings.
@@ -90,19 +90,19 @@ impl SettingsSource {
         let own = image.configs.topic(topic).filter(|_| !NEVER_TIERED.contains(&topic));
         let Some(own) = own else { return TopicTiering::default() };
         let values = self.values(image);
-        InForce { own: Some(own.as_ref()), layers: values.layers() }.tiering()
+        EffectiveConfig { own: Some(own.as_ref()), layers: values.layers() }.tiering()
     }
 
     /// Returns a topic's effective snapshot and diskless settings. `has_store` is true if the
     /// broker uses object storage.
-    pub(crate) fn store_keys(
+    pub(crate) fn snapshot_settings(
         &self,
         image: &MetadataImage,
         topic: &str,
         has_store: bool,
-    ) -> StoreKeys {
+    ) -> SnapshotSettings {
         let own = image.configs.topic(topic).map(Arc::as_ref);
-        StoreKeys {
+        SnapshotSettings {
             gets_snapshots: has_store && gets_snapshots(topic, own, self.values(image).layers()),
             is_diskless: own.is_some_and(is_diskless),
         }
@@ -115,12 +115,12 @@ impl SettingsSource {
     }
 }
 
-struct InForce<'a> {
+struct EffectiveConfig<'a> {
     own: Option<&'a Values>,
     layers: Layers<'a>,
 }
 
-impl InForce<'_> {
+impl EffectiveConfig<'_> {
     fn settings(&self) -> TopicSettings {
         let policy = self.text("cleanup.policy");
         let has = |item| policy.split(',').any(|entry| entry.trim() == item);
@@ -246,7 +246,7 @@ mod tests {
         let own = values(own);
         let file = values(file);
         let layers = Layers { broker: None, cluster: None, file: &file };
-        InForce { own: Some(&own), layers }.settings()
+        EffectiveConfig { own: Some(&own), layers }.settings()
     }
 
     #[test]
@@ -300,8 +300,8 @@ mod tests {
             is_copy_disabled: true,
         });
         let expected = TopicTiering { tiering, deletes_on_disable: true };
-        assert_eq!(InForce { own: Some(&own), layers }.tiering(), expected);
-        assert_eq!(InForce { own: None, layers }.tiering(), TopicTiering::default());
+        assert_eq!(EffectiveConfig { own: Some(&own), layers }.tiering(), expected);
+        assert_eq!(EffectiveConfig { own: None, layers }.tiering(), TopicTiering::default());
     }
 
     /// Every setting that a partition uses, with a non-default value.
@@ -377,7 +377,7 @@ mod tests {
                     Layers { broker: None, cluster: None, file: &set },
                 ];
                 for layers in layers {
-                    let found = InForce { own: None, layers }.settings();
+                    let found = EffectiveConfig { own: None, layers }.settings();
                     assert_eq!(found, changed, "{}", synonym.name);
                 }
             }

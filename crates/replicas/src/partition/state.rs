@@ -9,7 +9,7 @@ use ottla_supervision::panics::CriticalMutex;
 use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
-use super::cleaning::{Cleaning, CleaningTurn};
+use super::cleaning::{Cleaning, CleaningGuard};
 use super::counters::{Counters, Counts};
 use super::flush::{Flusher, QueuedTasks};
 use super::future::Future;
@@ -240,7 +240,7 @@ impl Partition {
 
     /// Acquires the compaction lock. Returns `None` if it is already held or the log has been
     /// detached.
-    pub(crate) fn begin_cleaning(&self) -> Option<CleaningTurn<'_>> {
+    pub(crate) fn begin_cleaning(&self) -> Option<CleaningGuard<'_>> {
         self.cleaning.begin()
     }
 

@@ -18,11 +18,11 @@
 //! Records wait in the local log until they are uploaded. As that backlog grows, producers are
 //! first slowed down and then rejected.
 
-use super::settings::StoreKeys;
+use super::settings::SnapshotSettings;
 use crate::log_store::Uploads;
 
 /// Upload backlog of a partition at which producers must wait before their next request.
-const BEHIND_BYTES: u64 = 16 << 20;
+const BACKPRESSURE_BYTES: u64 = 16 << 20;
 /// Upload backlog of a partition at which client records are rejected.
 const UNJOURNALED_BYTES_MAX: u64 = 128 << 20;
 
@@ -39,7 +39,7 @@ pub(crate) struct StoreDuty {
 pub(super) struct Election {
     pub leader_epoch: i32,
     /// True if this broker served the immediately preceding epoch.
-    pub goes_on: bool,
+    pub is_reelection: bool,
     /// True if the controller cannot guarantee that the log is complete, and the broker has object
     /// storage to check.
     pub is_unclean: bool,
@@ -48,7 +48,7 @@ pub(super) struct Election {
 /// A replica's object storage state.
 #[derive(Debug, Default)]
 pub(super) struct Stored {
-    pub keys: StoreKeys,
+    pub keys: SnapshotSettings,
     /// True for a log that this process has created, until the partition has a leader.
     pub is_new: bool,
     /// True while object storage may contain acknowledged records that are missing from the log.
@@ -86,7 +86,7 @@ impl Stored {
         // single-replica election unclean, and ordinary topics must not depend on object storage in
         // that case.
         let has_nothing = election.is_unclean && self.is_new;
-        self.lacks_records |= !election.goes_on && (self.keys.is_diskless || has_nothing);
+        self.lacks_records |= !election.is_reelection && (self.keys.is_diskless || has_nothing);
         if self.lacks_records || !self.keys.is_diskless {
             self.journaling = None;
         }
@@ -139,7 +139,7 @@ impl Stored {
 
     /// Returns true if producers should wait for the journal before sending more.
     pub fn is_behind(&self) -> bool {
-        self.missing_bytes() >= BEHIND_BYTES
+        self.missing_bytes() >= BACKPRESSURE_BYTES
     }
 
     /// Returns true if the upload backlog is so large that records must be rejected.

@@ -182,6 +182,6 @@ impl LockedLog for ReplicaLog {
     fn log_start_raised(&self) {
         let mut state = self.partition.state.lock();
         state.stored.changed(0);
-        self.partition.call_followers(&state);
+        self.partition.wake_follower_fetches(&state);
     }
 }

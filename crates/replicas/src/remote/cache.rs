@@ -160,10 +160,10 @@ impl Cache {
     fn make_room(&mut self, bytes: usize, need: Need, now: Instant) -> bool {
         let bytes_max = if need == Need::Certain { CACHE_BYTES_MAX } else { CACHE_BYTES_MAX / 2 };
         while self.bytes + bytes > bytes_max {
-            let may_go = self.entries.iter().filter(|(_, entry)| {
+            let evictable = self.entries.iter().filter(|(_, entry)| {
                 entry.chunk.is_some() && (entry.need < need || now - entry.used_at > RESERVED)
             });
-            let first = may_go.min_by_key(|(_, entry)| (entry.need, entry.used_at));
+            let first = evictable.min_by_key(|(_, entry)| (entry.need, entry.used_at));
             let Some((&key, _)) = first else { return false };
             self.remove(key);
         }

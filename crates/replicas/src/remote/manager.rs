@@ -125,7 +125,7 @@ impl ReplicaManager {
 
     /// Requests that the tasks be reconciled with the partitions' roles and settings.
     pub(crate) fn review_remote_duties(&self) {
-        self.cluster.review_duties();
+        self.cluster.reconcile_storage_tasks();
     }
 }
 

@@ -102,7 +102,7 @@ async fn followers_are_sent_to_the_store_and_serve_consumers_from_it() {
 async fn deposed_leader_copies_no_more() {
     let bucket = Bucket::default();
     let (mut fixture, id, partition) = filled(&bucket, &[]);
-    bucket.store.go_away(Duration::from_secs(10));
+    bucket.store.start_outage(Duration::from_secs(10));
     until(|| bucket.store.requests() > 0).await;
     fixture.lead_elsewhere(id, 2);
     sleep(Duration::from_secs(60)).await;

@@ -16,7 +16,7 @@ use super::reconcile::Target;
 use super::{ReplicaManager, ReplicaState, TopicReplicas};
 
 /// Maximum number of logs created synchronously while applying a metadata update.
-pub(super) const AT_ONCE: usize = 64;
+pub(super) const SYNCHRONOUS_CREATIONS_MAX: usize = 64;
 
 /// Whether a new partition's log is created immediately or in the background.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

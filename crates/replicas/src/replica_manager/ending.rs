@@ -19,10 +19,10 @@ struct Closing {
 /// The logs of one directory, and the outcome of closing them.
 struct ClosingDirectory {
     waiting: Mutex<std::vec::IntoIter<Closing>>,
-    ending: Mutex<Ending>,
+    ending: Mutex<ShutdownOutcome>,
 }
 
-struct Ending {
+struct ShutdownOutcome {
     high_watermarks: OffsetsByPartition,
     recovery_points: OffsetsByPartition,
     log_starts: OffsetsByPartition,
@@ -35,8 +35,8 @@ impl ReplicaManager {
     pub fn shutdown(&self, broker_epoch: i64, now_ms: i64) {
         self.stop_loading();
         self.finish_creating();
-        self.checkpointing.lock().has_come = true;
-        let folders = self.folders_to_close();
+        self.checkpointing.lock().is_shutting_down = true;
+        let folders = self.directories_to_close();
         let threads = self.closing_threads();
         let tasks: Vec<(usize, ClosingDirectory)> = folders
             .into_iter()
@@ -46,11 +46,12 @@ impl ReplicaManager {
             })
             .collect();
         on_threads(&tasks, &|folder| folder.close_all(now_ms));
-        let endings: Vec<Ending> =
+        let endings: Vec<ShutdownOutcome> =
             tasks.into_iter().map(|(_, folder)| folder.ending.into_inner()).collect();
-        let all = |offsets: fn(&Ending) -> &OffsetsByPartition| -> Vec<OffsetsByPartition> {
-            endings.iter().map(|ending| offsets(ending).clone()).collect()
-        };
+        let all =
+            |offsets: fn(&ShutdownOutcome) -> &OffsetsByPartition| -> Vec<OffsetsByPartition> {
+                endings.iter().map(|ending| offsets(ending).clone()).collect()
+            };
         let high_watermarks = all(|ending| &ending.high_watermarks);
         self.write_checkpoints(Checkpoint::HighWatermarks, &high_watermarks);
         let recovery_points = all(|ending| &ending.recovery_points);
@@ -69,7 +70,7 @@ impl ReplicaManager {
     }
 
     /// Takes all open logs, grouped by directory. Unopened logs are left untouched.
-    fn folders_to_close(&self) -> Vec<ClosingDirectory> {
+    fn directories_to_close(&self) -> Vec<ClosingDirectory> {
         let mut waiting: Vec<Vec<Closing>> = self.directories.iter().map(|_| Vec::new()).collect();
         for partition in self.all() {
             if let Some((log, directory)) = partition.take_future(|_| true) {
@@ -95,7 +96,7 @@ impl ReplicaManager {
                 && !self.has_unclean_copy(directory);
             ClosingDirectory {
                 waiting: Mutex::new(waiting.into_iter()),
-                ending: Mutex::new(Ending {
+                ending: Mutex::new(ShutdownOutcome {
                     high_watermarks,
                     recovery_points,
                     log_starts,
@@ -140,7 +141,7 @@ impl ClosingDirectory {
     }
 }
 
-impl Ending {
+impl ShutdownOutcome {
     fn note(&mut self, log: &Log, is_copy: bool, closed: ottla_log::Result<i64>) {
         let partition = log.partition();
         self.is_clean &= closed.is_ok();

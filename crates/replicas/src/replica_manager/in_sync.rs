@@ -50,7 +50,7 @@ impl ReplicaManager {
 
     /// Waits until this broker becomes the leader of more partitions. Waiting follower fetches
     /// should then be completed, so that the followers add those partitions.
-    pub async fn leads_more(&self) {
+    pub async fn leadership_gained(&self) {
         self.cluster.handovers.announced().await;
     }
 

@@ -177,7 +177,7 @@ impl Loading {
         std::mem::take(&mut folder.unopened.lock().waiting)
     }
 
-    fn one_is_seen(&self) {
+    fn on_log_listed(&self) {
         *self.unseen.lock() -= 1;
         self.progress.notify_all();
     }
@@ -297,7 +297,7 @@ impl ReplicaManager {
             let total = folder.total;
             tracing::info!(directory = %path, "{opened}/{total} logs are open");
         }
-        self.place_opened(name);
+        self.attach_opened_log(name);
     }
 }
 
@@ -311,8 +311,8 @@ impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
             }
             let unseen = folder.queues.lock().unseen.next();
             if let Some(name) = unseen {
-                self.look_at(folder, &name);
-                partitions.loading.one_is_seen();
+                self.open_or_defer(folder, &name);
+                partitions.loading.on_log_listed();
                 continue;
             }
             let large = folder.queues.lock().large.pop_first();
@@ -325,13 +325,13 @@ impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
     }
 
     /// Opens a log if it needs little recovery, and defers it otherwise.
-    fn look_at(&mut self, folder: &LoadingDirectory, name: &TopicPartition) {
+    fn open_or_defer(&mut self, folder: &LoadingDirectory, name: &TopicPartition) {
         let config = self.config(name);
         let found = self.log_directory().find_log(name, &folder.listing, config, self.now_ms);
         match found {
             Ok(found) if found.bytes_to_recover() > QUICK_BYTES_MAX => {
-                let place = (found.bytes_to_recover(), name.clone());
-                folder.queues.lock().large.insert(place, found);
+                let sort_key = (found.bytes_to_recover(), name.clone());
+                folder.queues.lock().large.insert(sort_key, found);
             }
             found => self.open(folder, name, found),
         }

@@ -12,7 +12,7 @@ const REMOVAL_RETRY_MS: i64 = 60_000;
 /// A flag that stops periodic checkpoints before the logs are closed.
 #[derive(Debug, Default)]
 pub(super) struct CheckpointsEnd {
-    pub(super) has_come: bool,
+    pub(super) is_shutting_down: bool,
 }
 
 /// A checkpoint file of a directory.
@@ -118,10 +118,10 @@ impl ReplicaManager {
     }
 
     /// Retries creating the WALs for which the disk had no space.
-    pub fn look_for_journal_room(&self) {
+    pub fn retry_wal_creation(&self) {
         let journals = self.directories.iter().filter_map(|each| each.log_directory.journal());
         for journal in journals {
-            if let Err(error) = journal.look_for_room() {
+            if let Err(error) = journal.resume_if_space_available() {
                 tracing::warn!(%error, "still cannot create the write-ahead log: acknowledgments wait for a flush");
             }
         }
@@ -150,7 +150,7 @@ impl ReplicaManager {
     /// or start in the middle of their first segment. Returns the directories where the write
     /// failed.
     pub fn checkpoint_log_starts(&self) -> Vec<usize> {
-        let Some(_alone) = self.begin_checkpoint() else { return Vec::new() };
+        let Some(_checkpoint_guard) = self.begin_checkpoint() else { return Vec::new() };
         let mut by_directory = self.last_checkpoints(Checkpoint::LogStarts);
         let mut written = Vec::new();
         for partition in self.all() {
@@ -175,7 +175,7 @@ impl ReplicaManager {
         directory: usize,
         gather: impl FnOnce() -> OffsetsByPartition,
     ) {
-        let _alone = self.checkpointing.lock();
+        let _checkpoint_guard = self.checkpointing.lock();
         self.write_checkpoint(Checkpoint::Cleaned, directory, &gather());
     }
 
@@ -198,11 +198,11 @@ impl ReplicaManager {
             return None;
         }
         let end = self.checkpointing.lock();
-        (!end.has_come).then_some(end)
+        (!end.is_shutting_down).then_some(end)
     }
 
     fn checkpoint(&self, kind: Checkpoint, offset: impl Fn(&Log) -> i64) {
-        let Some(_alone) = self.begin_checkpoint() else { return };
+        let Some(_checkpoint_guard) = self.begin_checkpoint() else { return };
         // If a log finishes opening in the meantime, its current offset replaces the old entry.
         let mut by_directory = self.last_checkpoints(kind);
         for partition in self.all() {

@@ -334,7 +334,7 @@ pub enum LoadError {
     #[error(transparent)]
     Log(#[from] ottla_log::Error),
     #[error("{} holds a partition that is in another log directory as well: move the older one away", path.display())]
-    Twice { path: PathBuf },
+    DuplicateLog { path: PathBuf },
     #[error("cannot start a thread")]
     Thread(#[source] io::Error),
 }

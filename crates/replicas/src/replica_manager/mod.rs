@@ -34,7 +34,7 @@ mod tests;
 mod topic;
 mod topics;
 
-pub use directories::{DirectoryNews, DirectorySettings, Placement, assignment_request};
+pub use directories::{DirectoryEvent, DirectorySettings, Placement, assignment_request};
 pub use loading::LoadingProgress;
 pub use manager::{Environment, LoadError, OpenDirectory, ReplicaManager, ReplicaManagerParts};
 pub use moves::Copiers;

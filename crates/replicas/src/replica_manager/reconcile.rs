@@ -10,14 +10,16 @@ use std::sync::atomic::Ordering;
 use ottla_log::{Log, TopicPartition};
 use ottla_metadata::{
     Changes, ConfigResource, LeaderRecovery, MetadataImage, PartitionImage, ResourceType,
-    TopicFate, TopicImage,
+    TopicChangeKind, TopicImage,
 };
 use ottla_wire::Uuid;
 
-use super::creation::{AT_ONCE, Creating};
+use super::creation::{Creating, SYNCHRONOUS_CREATIONS_MAX};
 use super::deletion::Unclaimed;
 use super::{ReplicaManager, ReplicaState, TopicReplicas};
-use crate::partition::{Assignment, Identity, Partition, Services, StoreKeys, TopicSettings};
+use crate::partition::{
+    Assignment, Identity, Partition, Services, SnapshotSettings, TopicSettings,
+};
 
 /// The metadata and options for one reconciliation.
 #[derive(Clone, Copy)]
@@ -39,13 +41,14 @@ impl ReplicaManager {
         *self.image.lock() = Some(Arc::clone(image));
         self.cluster.publish(image);
         // A topic may be deleted and created again under its name within one delta.
-        let is_gone = |fate| matches!(fate, TopicFate::Deleted);
+        let is_gone = |fate| matches!(fate, TopicChangeKind::Deleted);
         for (id, _) in changes.topics.iter().filter(|(_, change)| is_gone(change.fate)) {
             self.delete_topic(*id, now_ms);
         }
         let changed = || changes.topics.iter().filter(|(_, change)| !is_gone(change.fate));
         let count: usize = changed().map(|(_, change)| change.partitions.len()).sum();
-        let creating = if count > AT_ONCE { Creating::Soon } else { Creating::Now };
+        let creating =
+            if count > SYNCHRONOUS_CREATIONS_MAX { Creating::Soon } else { Creating::Now };
         for (id, change) in changed() {
             if let Some(topic) = image.topics.by_id(*id) {
                 self.take_over(topic, &change.partitions, Target { image, creating, now_ms });
@@ -117,7 +120,7 @@ impl ReplicaManager {
         let broker_id = self.settings.broker_id;
         let mut hosted = self.topic_by_id(topic.id);
         let mut settings = None;
-        let keys = self.settings.store_keys(image, &topic.name, self.cluster.has_store());
+        let keys = self.settings.snapshot_settings(image, &topic.name, self.cluster.has_store());
         for index in indices {
             let Some(partition) = topic.partition(*index) else { continue };
             if !partition.replicas.contains(&broker_id) {
@@ -190,7 +193,7 @@ impl ReplicaManager {
     }
 
     /// Attaches a newly opened log to its partition. The caller holds the `changing` lock.
-    pub(super) fn place_opened(&self, name: &TopicPartition) {
+    pub(super) fn attach_opened_log(&self, name: &TopicPartition) {
         let image = self.image.lock().clone();
         if let Some(image) = image {
             if let Some(topic) = image.topics.by_name(&name.topic) {
@@ -348,19 +351,20 @@ impl ReplicaManager {
         for topic in topics {
             let settings = Arc::new(self.settings.topic(image, &topic.name));
             let tiering = self.settings.tiering(image, &topic.name);
-            let keys = self.settings.store_keys(image, &topic.name, self.cluster.has_store());
+            let keys =
+                self.settings.snapshot_settings(image, &topic.name, self.cluster.has_store());
             for partition in topic.online() {
                 partition.set_tiering(tiering);
-                partition.set_store_keys(keys);
+                partition.set_snapshot_settings(keys);
                 partition.update_settings(Arc::clone(&settings));
             }
         }
     }
 
-    fn assign(&self, replica: &ReplicaState, image: &PartitionImage, keys: StoreKeys) {
+    fn assign(&self, replica: &ReplicaState, image: &PartitionImage, keys: SnapshotSettings) {
         let ReplicaState::Online(partition) = replica else { return };
         // A leader epoch must start with the settings from the same metadata image.
-        partition.set_store_keys(keys);
+        partition.set_snapshot_settings(keys);
         self.compare_assignment(partition, image);
         let assignment = Assignment {
             leader: image.leader,

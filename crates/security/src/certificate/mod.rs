@@ -6,7 +6,7 @@
 //! - [`details`]: the fields needed for validation
 //! - [`host_name`]: host name verification
 //! - [`name`]: formatting of distinguished names
-//! - [`principal_rules`]: `ssl.principal.mapping.rules`
+//! - [`principal_rules`]: applies `ssl.principal.mapping.rules`
 
 pub(crate) mod der;
 pub mod details;

@@ -27,7 +27,7 @@ impl LoginFile {
         while let Some(first) = tokens.next() {
             let name = first
                 .into_text()
-                .ok_or_else(|| mistake(&tokens, "expected [configuration name]"))?;
+                .ok_or_else(|| syntax_error(&tokens, "expected [configuration name]"))?;
             expect_sign(&mut tokens, '{')?;
             let mut modules = Vec::new();
             loop {
@@ -36,7 +36,7 @@ impl LoginFile {
                     Some(Token::Text(class)) => {
                         modules.push(module(class, &mut tokens)?.checked()?)
                     }
-                    _ => return Err(mistake(&tokens, "expected [module class name]")),
+                    _ => return Err(syntax_error(&tokens, "expected [module class name]")),
                 }
             }
             expect_sign(&mut tokens, ';')?;
@@ -68,22 +68,22 @@ fn module(class: String, tokens: &mut Tokens<'_>) -> Result<LoginModule, JaasErr
         let name = match tokens.next() {
             Some(Token::Sign(';')) => return Ok(LoginModule { class, options }),
             Some(Token::Text(name)) => name,
-            _ => return Err(mistake(tokens, "expected [option key]")),
+            _ => return Err(syntax_error(tokens, "expected [option key]")),
         };
         expect_sign(tokens, '=')?;
         let value = tokens.next().and_then(Token::into_text);
-        options.insert(name, value.ok_or_else(|| mistake(tokens, "expected [option value]"))?);
+        options.insert(name, value.ok_or_else(|| syntax_error(tokens, "expected [option value]"))?);
     }
 }
 
 fn expect_sign(tokens: &mut Tokens<'_>, sign: char) -> Result<(), JaasError> {
     match tokens.next() {
         Some(Token::Sign(found)) if found == sign => Ok(()),
-        _ => Err(mistake(tokens, &format!("expected [{sign}]"))),
+        _ => Err(syntax_error(tokens, &format!("expected [{sign}]"))),
     }
 }
 
-fn mistake(tokens: &Tokens<'_>, expected: &str) -> JaasError {
+fn syntax_error(tokens: &Tokens<'_>, expected: &str) -> JaasError {
     JaasError::new(format!("Configuration Error:\n\tLine {}: {expected}", tokens.line))
 }
 
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn nearest_configuration_counts() {
+    fn most_specific_configuration_wins() {
         let file = LoginFile::parse(FILE).expect("valid");
         let value = |class: &str| format!("{class} required;");
         let of_listener = "listener.name.external.plain.sasl.jaas.config";
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_files_name_their_line() {
+    fn file_errors_include_the_line_number() {
         for (text, message) in [
             ("A {\n a.B required;\n}", "Line 3: expected [;]"),
             ("A {\n a.B\n maybe; };", "Invalid control flag, maybe"),

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_in_kafkas_words() {
+    fn invalid_config_returns_kafkas_error_message() {
         let cases = [
             ("", "Login module not specified in JAAS config"),
             ("a.B", "Login module control flag not specified in JAAS config"),

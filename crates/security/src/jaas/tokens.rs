@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_split_as_by_java() {
+    fn tokenization_matches_java() {
         let text = |text: &str| Token::Text(text.to_owned());
         let cases = [
             ("a.b.C$d required;", vec![text("a.b.C$d"), text("required"), Token::Sign(';')]),

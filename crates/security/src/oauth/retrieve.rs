@@ -121,7 +121,7 @@ impl ClientCredentials {
         let id = self.id.as_deref().unwrap_or_default();
         let (authorization, mut body) = match &self.proof {
             Proof::Secret { secret, is_encoded } => {
-                let pair = if is_encoded {
+                let pair = if *is_encoded {
                     format!("{}:{}", form_encoded(id), form_encoded(secret))
                 } else {
                     format!("{id}:{secret}")

@@ -144,7 +144,7 @@ fn each_mechanism_logs_in() {
 }
 
 #[test]
-fn failures_are_told_as_by_kafka() {
+fn failure_responses_match_kafka() {
     let scram = Mechanism::Scram(ScramMechanism::Sha256);
     let generic = "Authentication failed during authentication due to invalid credentials with SASL mechanism \
                    SCRAM-SHA-256";

@@ -145,7 +145,7 @@ fn chains_are_put_in_order() {
 }
 
 #[test]
-fn contradictory_settings_are_refused_in_kafkas_words() {
+fn conflicting_settings_return_kafkas_error_messages() {
     let some = |text: &str| Some(text.to_owned());
     let all = KeystoreConfig {
         kind: some("PEM"),

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_do_not_fit_are_refused_with_their_place() {
+    fn mismatched_values_are_rejected_with_their_path() {
         let record = r#"{"type":"record","name":"R","fields":[{"name":"a","type":{"type":"array","items":"int"}}]}"#;
         let error = both_ways(record, r#"{"a":[1,"x"]}"#, Form::Tagged).expect_err("a string");
         assert!(error.contains("/a/1") && error.contains("int"), "{error}");

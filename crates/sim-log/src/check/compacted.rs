@@ -28,7 +28,8 @@ impl<'a> Evidence<'a> {
         let aborted = history.aborted();
         let seen_to = history.cleanings.iter().map(|cleaning| cleaning.seen_to).max().unwrap_or(0);
         let mut last_by_key = BTreeMap::new();
-        let is_data = |batch: &Batch| batch.commits.is_none() && !is_void(batch, &aborted);
+        let is_data =
+            |batch: &Batch| batch.commits.is_none() && !is_in_transactions(batch, &aborted);
         for Sent { batch, .. } in history.sent.iter().filter(|sent| is_data(&sent.batch)) {
             for record in batch.records.iter().filter(|record| record.offset < seen_to) {
                 last_by_key.insert(record.key.as_deref().unwrap_or_default(), record.offset);
@@ -73,7 +74,7 @@ impl<'a> Evidence<'a> {
 
     fn may_be_gone(&self, batch: &Batch, record: &Record) -> bool {
         if record.offset < self.seen_to
-            && (batch.commits.is_some() || is_void(batch, &self.aborted))
+            && (batch.commits.is_some() || is_in_transactions(batch, &self.aborted))
         {
             return true;
         }
@@ -100,7 +101,7 @@ impl<'a> Evidence<'a> {
 }
 
 /// Returns whether the batch belongs to an aborted transaction.
-pub fn is_void(batch: &Batch, aborted: &[Range]) -> bool {
+pub fn is_in_transactions(batch: &Batch, aborted: &[Range]) -> bool {
     let Some(producer) = batch.producer.filter(|_| batch.is_transactional) else { return false };
     aborted.iter().any(|range| {
         range.producer_id == producer.id
@@ -117,7 +118,9 @@ pub fn last_write_per_key(
 ) -> Result<(), String> {
     let aborted = history.aborted();
     let mut seen: BTreeMap<&[u8], i64> = BTreeMap::new();
-    let data = found.iter().filter(|batch| batch.commits.is_none() && !is_void(batch, &aborted));
+    let data = found
+        .iter()
+        .filter(|batch| batch.commits.is_none() && !is_in_transactions(batch, &aborted));
     for batch in data {
         let cleaned = history.log_start_furthest..cleaned_to;
         for record in batch.records.iter().filter(|record| cleaned.contains(&record.offset)) {

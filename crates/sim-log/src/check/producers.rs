@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ottla_log::{Isolation, Log, ReadOptions};
 
-use super::compacted::is_void;
+use super::compacted::is_in_transactions;
 use crate::batches::{Batch, decode_all};
 use crate::history::{Client, History, Range};
 
@@ -65,7 +65,8 @@ fn check_committed(log: &Log, history: &History, found: &[Batch]) -> Result<(), 
     let aborted = history.aborted();
     let forgotten: Vec<Range> =
         history.transactions().into_iter().filter(|range| range.first_offset < start).collect();
-    let is_known = |batch: &Batch| batch.base_offset >= start && !is_void(batch, &forgotten);
+    let is_known =
+        |batch: &Batch| batch.base_offset >= start && !is_in_transactions(batch, &forgotten);
     let mut delivered = committed(log, bound)?;
     let known: BTreeSet<i64> = found
         .iter()
@@ -75,7 +76,9 @@ fn check_committed(log: &Log, history: &History, found: &[Batch]) -> Result<(), 
     delivered.retain(|offset| known.contains(offset));
     let expected: BTreeSet<i64> = found
         .iter()
-        .filter(|batch| batch.commits.is_none() && !is_void(batch, &aborted) && is_known(batch))
+        .filter(|batch| {
+            batch.commits.is_none() && !is_in_transactions(batch, &aborted) && is_known(batch)
+        })
         // A stale high watermark may point into a batch, which is then not readable yet.
         .filter(|batch| batch.last_offset < bound)
         .flat_map(|batch| batch.records.iter().map(|record| record.offset))

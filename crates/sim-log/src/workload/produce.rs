@@ -33,7 +33,7 @@ impl Simulation {
             let is_forgotten =
                 has_expired || client.last.is_none_or(|last| last < history.log_start_furthest);
             if client.open.is_none() && (is_forgotten || self.dice.one_in(12)) {
-                client.epoch = client.epoch + 1;
+                client.epoch += 1;
                 client.next_sequence = 0;
             }
             let base_sequence = client.next_sequence;

@@ -58,7 +58,7 @@ impl Simulation {
     /// Checks that an open log contains exactly the batches that were sent.
     pub(super) fn look(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
-        let checked = self.undisturbed(|simulation| {
+        let checked = self.without_faults(|simulation| {
             let Partition { log, history, name, .. } = &mut simulation.partitions[index];
             let log = log.as_ref().ok_or(Interruption::Fault)?;
             let promise =

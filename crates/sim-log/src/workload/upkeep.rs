@@ -251,7 +251,7 @@ impl Simulation {
         self.report.cleanings += 1;
         let name = self.partitions[index].name.clone();
         self.open(index)?;
-        let checked = self.undisturbed(|simulation| {
+        let checked = self.without_faults(|simulation| {
             let Partition { log, history, .. } = &simulation.partitions[index];
             let Some(log) = log else { return Ok(()) };
             last_write_per_key(history, &read_all(log, 1 << 20)?, to)
@@ -294,7 +294,7 @@ impl Simulation {
             0 => return self.checkpoint_recovery_points(),
             3 => directory
                 .journal()
-                .map_or(Ok(()), |journal| Ok(journal.look_for_room().map(drop)?)),
+                .map_or(Ok(()), |journal| Ok(journal.resume_if_space_available().map(drop)?)),
             1 => directory.checkpoint_high_watermarks(&offsets(|log| Some(log.high_watermark()))),
             _ => {
                 let starts = offsets(|log| {

@@ -21,7 +21,7 @@ const WHOLE_BYTES_MAX: usize = 64 * 1024;
 /// How long to wait for a pull query to finish before streaming its rows.
 const WHOLE_TIMEOUT: Duration = Duration::from_millis(100);
 /// Interval between keep-alive messages while responding to a forwarded query.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs a request's query. With `sends_warnings`, the result also reports skipped records and
 /// failed expressions.
@@ -92,10 +92,12 @@ impl Written {
     /// Encodes the pending items, waiting for at least one item or the end of the result.
     async fn add(&mut self) {
         let items = match self.encoder.style() {
-            Style::Stored => match tokio::time::timeout(SIGN_OF_LIFE, self.rows.next()).await {
-                Ok(items) => items,
-                Err(_) => return self.text.push('\n'),
-            },
+            Style::Stored => {
+                match tokio::time::timeout(KEEP_ALIVE_INTERVAL, self.rows.next()).await {
+                    Ok(items) => items,
+                    Err(_) => return self.text.push('\n'),
+                }
+            }
             _ => self.rows.next().await,
         };
         for item in items.iter().flatten() {

@@ -214,7 +214,7 @@ mod tests {
     use super::frame;
 
     #[test]
-    fn lengths_stand_in_as_many_bytes_as_they_need() {
+    fn frame_lengths_use_the_shortest_encoding() {
         assert_eq!(frame(1, b"ab"), [0x81, 2, b'a', b'b']);
         assert_eq!(frame(1, &[0; 200])[..4], [0x81, 126, 0, 200]);
         assert_eq!(frame(1, &vec![0; 70_000])[..10], [0x81, 127, 0, 0, 0, 0, 0, 1, 0x11, 0x70]);

@@ -20,7 +20,7 @@ use crate::server::Server;
 use crate::statements::{PARTITIONS, SKIPS_FORWARDING, Session};
 
 /// Idle timeout for a response. A server sends blank lines while it has no rows.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of bytes to read from an error response.
 const REFUSAL_BYTES_MAX: usize = 4096;
 
@@ -114,7 +114,7 @@ impl ForwardedRows {
             if !found.rows.is_empty() || !found.keys.is_empty() {
                 return Ok(Some(found));
             }
-            let bytes = tokio::time::timeout(SILENCE_MAX, self.body.next())
+            let bytes = tokio::time::timeout(IDLE_TIMEOUT, self.body.next())
                 .await
                 .map_err(|_| format!("server {} has stopped responding", self.host))?;
             match bytes.map_err(|error| error.to_string())? {

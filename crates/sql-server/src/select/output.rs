@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn all_forms_are_whole() {
+    fn all_response_formats_are_complete() {
         let columns = vec![Datum::text("a"), Datum::Bigint(1)];
         let items = [Item::Row(ResultRow { columns, is_tombstone: false })];
         let table = || Rows::Table(tokio::sync::mpsc::channel(1).1);

@@ -41,7 +41,7 @@ const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
 /// records.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a server if a standby replica is available.
-const COPY_TIMEOUT: Duration = Duration::from_secs(2);
+const STANDBY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a server that may hold a key written with a different partitioner.
 const STRAY_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(50);
@@ -273,7 +273,7 @@ impl Pull {
         own.unwrap_or_else(|| self.server.setting(key))
     }
 
-    fn takes_copies(&self) -> bool {
+    fn allows_standby_reads(&self) -> bool {
         self.setting("ksql.query.pull.enable.standby.reads").eq_ignore_ascii_case("true")
     }
 
@@ -299,16 +299,16 @@ impl Pull {
             places.retain(|place| wanted.contains(&place.partition));
         }
         places.retain(|place| !progress.read.contains(&place.partition));
-        let takes_copies = self.takes_copies();
+        let takes_copies = self.allows_standby_reads();
         let has_copies = takes_copies && places.iter().any(|place| !place.standby_hosts.is_empty());
         let mut here = Vec::new();
         let mut there = BTreeMap::<String, BTreeSet<i32>>::new();
         for place in &places {
             let host = progress.server_of(place, takes_copies, |host| is_alive(&self.server, host));
             if self.is_here(&host) {
-                here.push((host, BTreeSet::from([place.partition])))
+                here.push((host, BTreeSet::from([place.partition])));
             } else {
-                drop(there.entry(host).or_default().insert(place.partition))
+                there.entry(host).or_default().insert(place.partition);
             }
         }
         let mut problem = None;
@@ -318,7 +318,7 @@ impl Pull {
             }
             let sent = result.sent;
             let timeout = if has_copies {
-                COPY_TIMEOUT
+                STANDBY_TIMEOUT
             } else {
                 progress.deadline.saturating_duration_since(Instant::now())
             };
@@ -430,12 +430,12 @@ impl Pull {
         while streams.catching_up_for().is_some_and(|time| time < CATCH_UP_TIMEOUT) {
             tokio::time::sleep(PAUSE).await;
         }
-        if self.takes_copies() {
+        if self.allows_standby_reads() {
             self.check_lag(&streams, partitions).await?;
         }
         let query = Arc::clone(&self.query);
         let partitions = partitions.cloned();
-        let mut stored = StoredRows::new(streams, query, partitions, self.takes_copies());
+        let mut stored = StoredRows::new(streams, query, partitions, self.allows_standby_reads());
         while result.left > 0
             && let Some((rest, rows)) = stored.next().await?
         {

@@ -15,7 +15,7 @@ use crate::persistent::{self, Running};
 
 const AFTER_FAILURE: Duration = Duration::from_secs(1);
 /// How long to wait for a command before checking that the cluster is still reachable.
-const PATIENCE: Duration = Duration::from_secs(10);
+const COMMAND_POLL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between probes of an unavailable schema registry.
 const REGISTRY_PAUSE: Duration = Duration::from_secs(3);
 
@@ -32,7 +32,7 @@ impl Server {
     }
 
     async fn follow(self: &Arc<Self>, consumer: &mut Consumer) -> Result<(), Error> {
-        let records = consumer.poll(PATIENCE).await?;
+        let records = consumer.poll(COMMAND_POLL_TIMEOUT).await?;
         let Some(log) = &self.log else { return Ok(()) };
         log.check_reader(consumer)?;
         if records.is_empty() {
@@ -99,7 +99,7 @@ impl Server {
         consumer: &mut Consumer,
     ) -> Result<bool, Error> {
         let live = Live::new(self.blank.clone());
-        let waits = self.carry_out_all(&live, history, consumer).await?;
+        let waits = self.apply_all(&live, history, consumer).await?;
         let mut queries = std::mem::take(&mut *live.queries.lock());
         self.start_queries(&mut queries);
         *self.live.known.write() = live.known();
@@ -115,7 +115,7 @@ impl Server {
         Ok(waits)
     }
 
-    async fn carry_out_all(
+    async fn apply_all(
         self: &Arc<Self>,
         live: &Arc<Live>,
         history: &mut History,
@@ -140,7 +140,7 @@ impl Server {
                 Ok(Err(new)) => {
                     let (entry, plan) = *new;
                     // If another server wrote a plan first, that plan wins.
-                    self.write_down(history, consumer, entry.decision(plan, history.end)).await?;
+                    self.store_plan(history, consumer, entry.decision(plan, history.end)).await?;
                     continue;
                 }
                 Err(error) => tracing::error!(%error, "panic while executing a statement"),
@@ -155,7 +155,7 @@ impl Server {
     }
 
     /// Stores the plan for an earlier release's command and reads the topic up to that record.
-    async fn write_down(
+    async fn store_plan(
         &self,
         history: &mut History,
         consumer: &mut Consumer,

@@ -10,7 +10,7 @@ use ottla_sql::catalog::Source;
 use ottla_sql::functions::description as description_of;
 use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::{Parsed, SourceKind, Statement};
-use ottla_sql::schemas::Rehearsal;
+use ottla_sql::schemas::DryRunSchemas;
 use ottla_sql::{Engine, Outcome};
 
 use super::Session;
@@ -248,7 +248,7 @@ pub(super) async fn explain(
         if stores_plans {
             engine.select_window_partitioning(&explained)?;
         }
-        engine.schemas = Arc::new(Rehearsal::over(engine.schemas.clone()));
+        engine.schemas = Arc::new(DryRunSchemas::over(engine.schemas.clone()));
         explanation(&mut engine, &explained).map(|explanation| (explained, explanation))
     };
     let made = tokio::task::spawn_blocking(work)

@@ -15,7 +15,7 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::property;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::{Parsed as ParsedStatement, Properties, SourceKind, Statement};
-use ottla_sql::schemas::Rehearsal;
+use ottla_sql::schemas::DryRunSchemas;
 use tokio::task::JoinError;
 
 use super::Session;
@@ -86,7 +86,7 @@ pub(super) async fn command_of(
             Refusal::of_statement(message, &parsed.text)
         })?;
         let mut rehearsal = engine.clone();
-        rehearsal.schemas = Arc::new(Rehearsal::over(engine.schemas.clone()));
+        rehearsal.schemas = Arc::new(DryRunSchemas::over(engine.schemas.clone()));
         plan = planned(rehearsal, parsed).await?;
         if let (Some(source), Some(properties)) = (&plan.source, properties(&parsed.statement)) {
             topics = prepare(server, parsed, source, properties).await?;

@@ -503,7 +503,7 @@ pub(super) fn check_replaced(known: &Source, new: &Source) -> Result<()> {
 fn changed_columns(known: &Source, new: &Source) -> Option<String> {
     let different = |old: Vec<&Column>, new: Vec<&Column>| -> Vec<Column> {
         let places = old.into_iter().enumerate();
-        let changed = places.filter(|(place, column)| new.get(*place) != Some(column));
+        let changed = places.filter(|(index, column)| new.get(*index) != Some(column));
         changed.map(|(_, column)| column.clone()).collect()
     };
     let list = |columns: Vec<Column>, kind: &str| {

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn internal_topics_are_only_read() {
+    fn internal_topics_are_read_only() {
         let service = ("ksql.service.id", "default_");
         let topics = [
             "_confluent-ksql-default__command_topic",

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_streams_core::{StreamsConfig, Topology};
 
-use super::statement_plan::{AskedRegistry, PlannedRegistry, QueryPlan, StatementPlan};
+use super::statement_plan::{PlannedRegistry, QueryPlan, RecordingRegistry, StatementPlan};
 use super::{Engine, Outcome, PersistentQuery, PlanVersion, RunningQuery};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
@@ -36,7 +36,7 @@ pub struct PlanError {
 
 /// The result of executing a statement from its plan.
 #[non_exhaustive]
-pub struct CarriedOut {
+pub struct ExecutedPlan {
     /// Work that is left to do.
     pub outcome: Outcome,
     /// Why the outcome's query cannot run. Such a query keeps its ID but has an empty topology.
@@ -57,7 +57,7 @@ impl Engine {
     /// # Errors
     /// Fails if the statement is rejected.
     pub fn plan(&mut self, parsed: &Parsed) -> std::result::Result<StatementPlan, PlanError> {
-        let asked = Arc::new(AskedRegistry::over(self.schemas.clone()));
+        let asked = Arc::new(RecordingRegistry::over(self.schemas.clone()));
         let real = std::mem::replace(&mut self.schemas, asked.clone());
         let made = parsed.statement.source();
         let known = |engine: &Self| made.and_then(|name| engine.catalog.sources.get(name).cloned());
@@ -107,7 +107,7 @@ impl Engine {
 
     /// Returns a provisional plan for a statement that cannot be planned yet. The plan has only
     /// what the statement's text determines: the query's ID, sources and sink.
-    pub fn foresee(&self, parsed: &Parsed) -> StatementPlan {
+    pub fn provisional_plan(&self, parsed: &Parsed) -> StatementPlan {
         let reads = |query: &Query| query.sources().map(str::to_owned).collect::<Vec<_>>();
         let query = match &parsed.statement {
             Statement::CreateAs(create) => {
@@ -146,7 +146,7 @@ impl Engine {
     /// # Errors
     /// Fails if the statement was rejected when it was planned, or if it refers to something that
     /// does not exist.
-    pub fn carry_out(&mut self, parsed: &Parsed, plan: &StatementPlan) -> Result<CarriedOut> {
+    pub fn carry_out(&mut self, parsed: &Parsed, plan: &StatementPlan) -> Result<ExecutedPlan> {
         if let Some(refusal) = &plan.refusal {
             return Err(Error::new(refusal));
         }
@@ -158,7 +158,7 @@ impl Engine {
         self.numbers = plan.query.as_ref().map(|query| query.numbers.clone()).unwrap_or_default();
         self.is_replaying = true;
         self.version = plan.version;
-        let done = self.carry_out_planned(parsed, plan);
+        let done = self.execute_planned(parsed, plan);
         self.version = PlanVersion::LATEST;
         self.is_replaying = false;
         self.numbers.clear();
@@ -169,7 +169,7 @@ impl Engine {
 
     /// Registers the stream or table and the query ID of a statement that this release can no
     /// longer parse.
-    pub fn carry_out_unread(
+    pub fn execute_unparsed(
         &mut self,
         plan: &StatementPlan,
         problem: &Error,
@@ -178,8 +178,8 @@ impl Engine {
         plan.query.as_ref().map(|query| self.unbuilt(query, problem))
     }
 
-    fn carry_out_planned(&mut self, parsed: &Parsed, plan: &StatementPlan) -> Result<CarriedOut> {
-        let done = |outcome| Ok(CarriedOut { outcome, problem: None });
+    fn execute_planned(&mut self, parsed: &Parsed, plan: &StatementPlan) -> Result<ExecutedPlan> {
+        let done = |outcome| Ok(ExecutedPlan { outcome, problem: None });
         let source = plan.source.clone().map(Arc::new);
         let Some(query) = &plan.query else {
             return match (&parsed.statement, source) {
@@ -201,7 +201,7 @@ impl Engine {
             Ok(built) => done(Outcome::Query(Box::new(built))),
             Err(problem) => {
                 let outcome = Outcome::Query(Box::new(self.unbuilt(query, &problem)));
-                Ok(CarriedOut { outcome, problem: Some(problem) })
+                Ok(ExecutedPlan { outcome, problem: Some(problem) })
             }
         }
     }

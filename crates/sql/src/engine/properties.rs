@@ -13,7 +13,7 @@ use crate::parser::property;
 use crate::parser::query::parse_duration;
 use crate::parser::syntax::Properties;
 
-const ALWAYS: [&str; 21] = [
+const COMMON_PROPERTIES: [&str; 21] = [
     "KAFKA_TOPIC",
     "FORMAT",
     "KEY_FORMAT",
@@ -36,11 +36,11 @@ const ALWAYS: [&str; 21] = [
     "SOURCED_BY_CONNECTOR",
     "CLEANUP_POLICY",
 ];
-const OF_SOURCES: [&str; 2] = ["WINDOW_TYPE", "WINDOW_SIZE"];
+const SOURCE_PROPERTIES: [&str; 2] = ["WINDOW_TYPE", "WINDOW_SIZE"];
 
 /// Returns the names of all `WITH` clause properties.
 pub fn property_names() -> impl Iterator<Item = &'static str> {
-    ALWAYS.into_iter().chain(OF_SOURCES)
+    COMMON_PROPERTIES.into_iter().chain(SOURCE_PROPERTIES)
 }
 
 /// The validated properties of a statement.
@@ -49,7 +49,8 @@ pub(super) struct With<'p>(&'p Properties);
 impl<'p> With<'p> {
     /// Rejects unknown and conflicting properties.
     pub fn new(properties: &'p Properties, is_source: bool) -> Result<Self> {
-        let known = ALWAYS.iter().chain(if is_source { &OF_SOURCES[..] } else { &[] });
+        let known =
+            COMMON_PROPERTIES.iter().chain(if is_source { &SOURCE_PROPERTIES[..] } else { &[] });
         for (name, _) in properties {
             if name == "CLEANUP_POLICY" {
                 refuse!(

@@ -85,8 +85,8 @@ impl Engine {
             self.check_keyed(&source, filter.as_ref())?;
         }
         let mut columns = planned.columns;
-        for (column, place) in columns.iter_mut().zip(&planned.key_places) {
-            column.role = if place.is_some() { ColumnRole::Key } else { ColumnRole::Value };
+        for (column, index) in columns.iter_mut().zip(&planned.key_indexes) {
+            column.role = if index.is_some() { ColumnRole::Key } else { ColumnRole::Value };
         }
         let with_reports = |typed: &Typed| reported(typed, &planned.rows.columns, ("", reporter));
         let filter = match &*planned.rows.step {
@@ -209,7 +209,7 @@ impl Engine {
         let keys: Vec<_> = source.key().cloned().collect();
         let Some(found) = self.constraints(&keys, filter)? else { return Ok(None) };
         let whole =
-            |key: &Constraint| (0..keys.len()).map(|place| key.get(&place).cloned()).collect();
+            |key: &Constraint| (0..keys.len()).map(|index| key.get(&index).cloned()).collect();
         let mut rows: Vec<Row> = Vec::new();
         for key in &found {
             let row: Option<Row> = whole(key);
@@ -225,7 +225,7 @@ impl Engine {
     /// Returns the key column values that a condition requires, with one map per disjunct, or
     /// `None` if any key may match.
     fn constraints(&self, keys: &[Column], filter: &Expr) -> Result<Option<Vec<Constraint>>> {
-        let place = |expression: &Expr| match expression {
+        let index = |expression: &Expr| match expression {
             Expr::Column(_, name, _) => keys.iter().position(|key| key.name == *name),
             _ => None,
         };
@@ -251,21 +251,21 @@ impl Engine {
                 }
             }
             Expr::Compare(Comparison::Equal, one, two) => {
-                let (place, value) = match (place(one), place(two)) {
-                    (Some(place), None) => (place, two),
-                    (None, Some(place)) => (place, one),
+                let (index, value) = match (index(one), index(two)) {
+                    (Some(index), None) => (index, two),
+                    (None, Some(index)) => (index, one),
                     _ => return Ok(None),
                 };
-                let value = self.constant(value, &keys[place])?;
-                value.map(|value| vec![Constraint::from([(place, value)])])
+                let value = self.constant(value, &keys[index])?;
+                value.map(|value| vec![Constraint::from([(index, value)])])
             }
             Expr::In(column, items) => {
-                let Some(place) = place(column) else { return Ok(None) };
+                let Some(index) = index(column) else { return Ok(None) };
                 let mut found = Vec::new();
                 for item in items {
-                    check_item(&keys[place], item)?;
-                    match self.constant(item, &keys[place])? {
-                        Some(value) => found.push(Constraint::from([(place, value)])),
+                    check_item(&keys[index], item)?;
+                    match self.constant(item, &keys[index])? {
+                        Some(value) => found.push(Constraint::from([(index, value)])),
                         None => return Ok(None),
                     }
                 }
@@ -372,10 +372,10 @@ impl Engine {
 type Constraint = BTreeMap<usize, Datum>;
 
 fn merged(one: &Constraint, two: &Constraint) -> Option<Constraint> {
-    let is_free = |(place, value): (&usize, &Datum)| one.get(place).is_none_or(|own| own == value);
+    let is_free = |(index, value): (&usize, &Datum)| one.get(index).is_none_or(|own| own == value);
     two.iter()
         .all(is_free)
-        .then(|| one.iter().chain(two).map(|(place, value)| (*place, value.clone())).collect())
+        .then(|| one.iter().chain(two).map(|(index, value)| (*index, value.clone())).collect())
 }
 
 fn has_column(expression: &Expr) -> bool {

@@ -6,7 +6,7 @@ use super::{Engine, Outcome, upper};
 use crate::catalog::Source;
 use crate::error::{Result, refuse};
 use crate::parser::syntax::{Parsed, SourceKind};
-use crate::schemas::Rehearsal;
+use crate::schemas::DryRunSchemas;
 
 impl Engine {
     pub(super) fn terminate(&mut self, query: Option<&str>) -> Result<Outcome> {
@@ -112,7 +112,7 @@ impl Engine {
 
     /// Explains a statement that would start a query. Nothing is created.
     pub(super) fn explain(&self, explained: &Parsed) -> Result<String> {
-        let schemas = Arc::new(Rehearsal::over(self.schemas.clone()));
+        let schemas = Arc::new(DryRunSchemas::over(self.schemas.clone()));
         let mut trial = Self { schemas, ..self.clone() };
         match trial.execute(explained)? {
             Outcome::Query(query) => Ok(trial

@@ -219,7 +219,7 @@ impl Engine {
 fn is_repartitioned_for_lookups(relation: &Relation, table: &Source) -> bool {
     let input = match &*relation.step {
         Step::Join { left, right, .. } => {
-            if let Step::Reshuffle { input, .. } = &*right.step
+            if let Step::Repartition { input, .. } = &*right.step
                 && (left.kind, right.kind) == (SourceKind::Stream, SourceKind::Table)
                 && input.source().is_some_and(|source| source.name == table.name)
             {
@@ -230,7 +230,7 @@ fn is_repartitioned_for_lookups(relation: &Relation, table: &Source) -> bool {
         Step::Filter(input, _)
         | Step::Rekey(input, _)
         | Step::Rows(input, _)
-        | Step::Reshuffle { input, .. } => input,
+        | Step::Repartition { input, .. } => input,
         Step::Aggregate(step) => &step.input,
         Step::Source(_) | Step::ForeignJoin { .. } => return false,
     };

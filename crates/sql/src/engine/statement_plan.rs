@@ -15,11 +15,11 @@ use crate::expression::Settings;
 use crate::plan::{PlanVersion, REPARTITION_WINDOWS, TABLE_FIRST};
 use crate::schemas::RegisteredSchema;
 use crate::time::UTC;
-pub(super) use registry::{AskedRegistry, PlannedRegistry};
+pub(super) use registry::{PlannedRegistry, RecordingRegistry};
 
 /// Prefixes of the settings that affect a statement's meaning. A query keeps the values that it was
 /// planned with. All other settings may change across restarts.
-const DECIDING: [&str; 9] = [
+const PLANNING_SETTINGS: [&str; 9] = [
     TABLE_FIRST,
     REPARTITION_WINDOWS,
     "ksql.nested.error.set.null",
@@ -97,7 +97,7 @@ impl PlannedSchemas {
 }
 
 fn decides(key: &str) -> bool {
-    DECIDING.iter().any(|start| key.starts_with(start))
+    PLANNING_SETTINGS.iter().any(|start| key.starts_with(start))
 }
 
 impl StatementPlan {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::{Engine, Outcome, PlanVersion};
 use crate::parser::syntax::{Parsed, Query};
 use crate::plan::REPARTITION_WINDOWS;
-use crate::schemas::Rehearsal;
+use crate::schemas::DryRunSchemas;
 
 impl Engine {
     /// Returns the version for the query with this id. A replacement takes over the state of the running query, and
@@ -70,7 +70,7 @@ impl Engine {
 
     /// Executes a statement on a copy of the engine. Returns `None` if that version rejects it.
     fn rehearse(&self, parsed: &Parsed, version: PlanVersion) -> Option<Outcome> {
-        let schemas = Arc::new(Rehearsal::over(self.schemas.clone()));
+        let schemas = Arc::new(DryRunSchemas::over(self.schemas.clone()));
         let mut trial = Self { schemas, version, ..self.clone() };
         trial.execute(parsed).ok()
     }

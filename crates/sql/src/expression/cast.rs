@@ -169,7 +169,7 @@ mod tests {
     use crate::types::SqlType;
 
     #[test]
-    fn numbers_are_cut_and_wrap_as_in_java() {
+    fn numbers_truncate_and_wrap_as_in_java() {
         let cast = |value, to| convert(&value, &to).map(|value| value.to_string());
         assert_eq!(cast(Datum::Bigint(1 << 31), SqlType::Integer).as_deref(), Ok("-2147483648"));
         assert_eq!(cast(Datum::Double(-1.9), SqlType::Bigint).as_deref(), Ok("-1"));

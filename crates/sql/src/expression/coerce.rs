@@ -56,13 +56,13 @@ impl Compiler<'_> {
             (SqlType::Struct(fields), Expr::Struct(items)) => {
                 let mut fields = fields.clone();
                 for (name, inner) in items {
-                    let place = fields.iter().position(|(field, _)| field == name);
-                    let known = place.map(|place| fields[place].1.clone());
+                    let index = fields.iter().position(|(field, _)| field == name);
+                    let known = index.map(|index| fields[index].1.clone());
                     let Some(kind) = self.widened_in(known, inner, (&common, item))? else {
                         continue;
                     };
-                    match place {
-                        Some(place) => fields[place].1 = kind,
+                    match index {
+                        Some(index) => fields[index].1 = kind,
                         None => fields.push((name.clone(), kind)),
                     }
                 }

@@ -17,7 +17,7 @@ use crate::types::SqlType;
 const NO_TEXT: &str = "an operand of LIKE is not a string";
 /// Number of nesting levels between checks of the remaining stack space. Few expressions are this
 /// deep.
-const DEPTH_PER_LOOK: usize = 32;
+const STACK_CHECK_INTERVAL: usize = 32;
 
 /// Returns the type of a literal, or `None` for null.
 fn literal_type(value: &Datum) -> Option<SqlType> {
@@ -54,7 +54,7 @@ fn is_time_column(expression: &Expr) -> bool {
 impl Compiler<'_> {
     pub(super) fn any(&mut self, expression: &Expr) -> Result<Typed> {
         self.depth += 1;
-        let is_deep = self.depth.is_multiple_of(DEPTH_PER_LOOK);
+        let is_deep = self.depth.is_multiple_of(STACK_CHECK_INTERVAL);
         let typed = with_room(|| self.one(expression));
         self.depth -= 1;
         Ok(if is_deep { typed?.with_room() } else { typed? })

@@ -82,7 +82,7 @@ impl Pattern {
         let Some((last, between)) = others.split_last() else { return rest.is_empty() };
         for piece in between {
             match piece.first_after(rest) {
-                Some(behind) => rest = behind,
+                Some(remainder) => rest = remainder,
                 None => return false,
             }
         }

@@ -30,7 +30,7 @@ use crate::stack::with_room;
 use crate::types::SqlType;
 
 /// An optional callback that locates the source record of a row.
-pub type PlaceOfRow<'a> = Option<&'a dyn Fn() -> Option<RecordPlace>>;
+pub type RecordLocator<'a> = Option<&'a dyn Fn() -> Option<RecordPlace>>;
 
 /// The evaluation context: a row and the variables of the enclosing lambdas.
 #[derive(Clone, Copy)]
@@ -41,7 +41,7 @@ pub struct Scope<'a> {
     pub variables: &'a [Datum],
     /// Locates the row's source record. If `None`, only the row's own columns can identify the
     /// record.
-    pub place: PlaceOfRow<'a>,
+    pub place: RecordLocator<'a>,
     /// Callback for a subexpression that failed and evaluated to null.
     pub problems: Option<&'a dyn Fn(&str)>,
 }
@@ -121,7 +121,7 @@ impl Typed {
     }
 
     /// Evaluates the expression for a row that may be split across two slices.
-    pub(crate) fn value_in(&self, row: RowRef<'_>, place: PlaceOfRow<'_>) -> CallResult {
+    pub(crate) fn value_in(&self, row: RowRef<'_>, place: RecordLocator<'_>) -> CallResult {
         (self.eval)(Scope { row, variables: &[], place, problems: None })
     }
 }

@@ -52,7 +52,7 @@ impl Delimited {
         values: impl Iterator<Item = &'v str>,
         used: Option<&[bool]>,
     ) -> std::result::Result<Row, String> {
-        let is_used = |place: usize| used.is_none_or(|used| used[place]);
+        let is_used = |index: usize| used.is_none_or(|used| used[index]);
         let has_columns = used.is_none_or(|used| used.contains(&true));
         let room = if has_columns { self.columns.len() + ADDED_COLUMNS } else { 0 };
         let mut row = Row::with_capacity(room);

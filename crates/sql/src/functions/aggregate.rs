@@ -48,7 +48,7 @@ pub struct Made {
 }
 
 /// The inputs for instantiating an aggregate function.
-pub struct Making<'a> {
+pub struct AggregateInputs<'a> {
     /// Types of the non-constant arguments.
     pub arguments: &'a [SqlType],
     /// Values of the trailing constant arguments.
@@ -58,26 +58,27 @@ pub struct Making<'a> {
 }
 
 /// Instantiates an aggregate function for specific types.
-pub type Maker = Arc<dyn Fn(&Making<'_>) -> std::result::Result<Made, String> + Send + Sync>;
+pub type AggregateFactory =
+    Arc<dyn Fn(&AggregateInputs<'_>) -> std::result::Result<Made, String> + Send + Sync>;
 
 /// One overload of an aggregate function.
 #[derive(Clone)]
 pub struct AggregateFunction {
     pub signature: Signature,
     /// Whether the function can undo rows, which table aggregations require.
-    pub serves_tables: bool,
+    pub supports_tables: bool,
     /// Instantiates the function.
-    pub make: Maker,
+    pub make: AggregateFactory,
 }
 
 impl AggregateFunction {
     /// Creates an overload from a parameter list such as `T, !INTEGER`.
     pub fn new(
         params: &str,
-        serves_tables: bool,
-        make: impl Fn(&Making<'_>) -> std::result::Result<Made, String> + Send + Sync + 'static,
+        supports_tables: bool,
+        make: impl Fn(&AggregateInputs<'_>) -> std::result::Result<Made, String> + Send + Sync + 'static,
     ) -> Self {
-        Self { signature: Signature::new(params), serves_tables, make: Arc::new(make) }
+        Self { signature: Signature::new(params), supports_tables, make: Arc::new(make) }
     }
 }
 
@@ -102,13 +103,13 @@ impl AggregateFunction {
             }
         }
         let settings = &BTreeMap::new();
-        let making = Making { arguments: &arguments, constants: &constants, settings };
+        let making = AggregateInputs { arguments: &arguments, constants: &constants, settings };
         (self.make)(&making).ok().map(|made| made.result.to_string())
     }
 }
 
 /// A resolved aggregate function.
-pub struct Chosen {
+pub struct ResolvedAggregate {
     /// The instantiated function.
     pub made: Made,
     /// Number of non-constant arguments.
@@ -116,7 +117,7 @@ pub struct Chosen {
     /// Type that each non-constant argument is converted to, or `None` if it needs no conversion.
     pub conversions: Vec<Option<SqlType>>,
     /// Whether the function can undo rows.
-    pub serves_tables: bool,
+    pub supports_tables: bool,
 }
 
 impl Functions {
@@ -129,7 +130,7 @@ impl Functions {
         constants: &[Option<Datum>],
         texts: &[String],
         settings: &BTreeMap<String, String>,
-    ) -> Result<Chosen> {
+    ) -> Result<ResolvedAggregate> {
         let forms = self.aggregates(name)?;
         let signatures: Vec<_> = forms.iter().map(|form| &form.signature).collect();
         let (number, bindings) = choose(name, &signatures, arguments)?;
@@ -138,25 +139,30 @@ impl Functions {
         let mut values = Vec::new();
         let mut kinds = Vec::new();
         let mut conversions = Vec::new();
-        for (place, param) in params.iter().enumerate() {
+        for (index, param) in params.iter().enumerate() {
             if !form.signature.constant[*param] {
                 let wanted = form.signature.params[*param].resolve(&bindings);
-                let kind = wanted.clone().or_else(|| arguments[place].clone());
+                let kind = wanted.clone().or_else(|| arguments[index].clone());
                 kinds.push(kind.unwrap_or(SqlType::String));
-                conversions.push(wanted.filter(|wanted| Some(wanted) != arguments[place].as_ref()));
+                conversions.push(wanted.filter(|wanted| Some(wanted) != arguments[index].as_ref()));
                 continue;
             }
-            let Some(value) = &constants[place] else {
+            let Some(value) = &constants[index] else {
                 return Err(Error::new(format!(
                     "Parameter {} passed to function {name} must be a literal constant, but was expression: '{}'",
-                    place + 1,
-                    texts[place]
+                    index + 1,
+                    texts[index]
                 )));
             };
             values.push(value.clone());
         }
-        let making = Making { arguments: &kinds, constants: &values, settings };
+        let making = AggregateInputs { arguments: &kinds, constants: &values, settings };
         let made = (form.make)(&making).map_err(Error::new)?;
-        Ok(Chosen { made, columns: kinds.len(), conversions, serves_tables: form.serves_tables })
+        Ok(ResolvedAggregate {
+            made,
+            columns: kinds.len(),
+            conversions,
+            supports_tables: form.supports_tables,
+        })
     }
 }

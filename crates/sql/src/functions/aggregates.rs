@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_java::decimal::{Decimal, Rounding};
 
-use super::aggregate::{AggregateFunction, Fold, Made, Making};
+use super::aggregate::{AggregateFunction, AggregateInputs, Fold, Made};
 use super::distinct::CountDistinct;
 use super::moments::{Correlation, Measure, Moments};
 use super::{CallResult, Functions, elements_of};
@@ -16,10 +16,12 @@ use crate::types::SqlType;
 const NUMBERS: [&str; 4] = ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL"];
 
 pub(super) fn register(functions: &mut Functions) {
-    let mut add = |name: &str, params: &str, serves_tables: bool, made: fn(&Making<'_>) -> Made| {
-        let form = AggregateFunction::new(params, serves_tables, move |making| Ok(made(making)));
-        functions.add_aggregate(name, form);
-    };
+    let mut add =
+        |name: &str, params: &str, serves_tables: bool, made: fn(&AggregateInputs<'_>) -> Made| {
+            let form =
+                AggregateFunction::new(params, serves_tables, move |making| Ok(made(making)));
+            functions.add_aggregate(name, form);
+        };
     for params in ["", "ANY"] {
         add("COUNT", params, true, |_| simple(SqlType::Bigint, Count));
     }
@@ -77,7 +79,7 @@ pub(super) fn nested(result: SqlType, fold: impl Fold + 'static) -> Made {
 }
 
 /// Returns the configured maximum number of elements to collect.
-fn limit(making: &Making<'_>, name: &str) -> usize {
+fn limit(making: &AggregateInputs<'_>, name: &str) -> usize {
     let key = format!("ksql.functions.{name}.limit");
     let limit = making.settings.get(&key).and_then(|limit| limit.parse().ok());
     limit.unwrap_or(i32::MAX as usize)
@@ -238,8 +240,8 @@ impl Fold for Collect {
 
     fn undo(&self, state: Datum, arguments: &[Datum]) -> CallResult {
         let mut elements = elements_of(&[state], 0).to_vec();
-        if let Some(place) = elements.iter().position(|element| *element == arguments[0]) {
-            elements.remove(place);
+        if let Some(index) = elements.iter().position(|element| *element == arguments[0]) {
+            elements.remove(index);
         }
         Ok(Datum::array(elements))
     }

@@ -8,7 +8,7 @@ pub(crate) fn text_of(arguments: &[Datum], number: usize) -> &str {
 }
 
 /// Returns an integer argument, or 0 for any other type.
-pub(crate) fn whole_of(arguments: &[Datum], number: usize) -> i64 {
+pub(crate) fn integer_of(arguments: &[Datum], number: usize) -> i64 {
     arguments.get(number).and_then(Datum::as_i64).unwrap_or_default()
 }
 

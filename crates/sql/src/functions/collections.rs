@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_java::order::sort_as_copied_hash_map;
 
-use super::{CallResult, Functions, elements_of, whole_of};
+use super::{CallResult, Functions, elements_of, integer_of};
 use crate::datum::Datum;
 use crate::types::SqlType;
 
@@ -120,12 +120,12 @@ fn arrays(functions: &mut Functions) {
             return Ok(Datum::Null);
         }
         let elements = elements_of(a, 0);
-        let from = if a[1].is_null() { 1 } else { whole_of(a, 1) };
+        let from = if a[1].is_null() { 1 } else { integer_of(a, 1) };
         let from = usize::try_from(from - 1).unwrap_or(usize::MAX);
         let to = if a[2].is_null() {
             elements.len()
         } else {
-            usize::try_from(whole_of(a, 2)).unwrap_or(0)
+            usize::try_from(integer_of(a, 2)).unwrap_or(0)
         };
         Ok(elements.get(from..to).map_or(Datum::Null, |part| Datum::array(part.iter().cloned())))
     });
@@ -137,10 +137,10 @@ const SERIES_MAX: usize = 10_000_000;
 fn series(functions: &mut Functions) {
     for kind in ["INTEGER", "BIGINT"] {
         let body = |a: &[Datum]| -> CallResult {
-            let from = whole_of(a, 0);
-            let to = whole_of(a, 1);
+            let from = integer_of(a, 0);
+            let to = integer_of(a, 1);
             let step = if a.len() > 2 {
-                whole_of(a, 2)
+                integer_of(a, 2)
             } else if to < from {
                 -1
             } else {
@@ -236,12 +236,12 @@ fn tables(functions: &mut Functions) {
         }
         // Elements that are already null produce no additional combinations.
         let present: Vec<_> =
-            (0..elements.len()).filter(|place| !elements[*place].is_null()).collect();
+            (0..elements.len()).filter(|index| !elements[*index].is_null()).collect();
         let combination = |bits: usize| {
             let mut row = vec![Datum::Null; elements.len()];
-            for (number, place) in present.iter().rev().enumerate() {
+            for (number, index) in present.iter().rev().enumerate() {
                 if bits >> number & 1 == 1 {
-                    row[*place] = elements[*place].clone();
+                    row[*index] = elements[*index].clone();
                 }
             }
             Datum::array(row)

@@ -233,7 +233,7 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
 /// Returns the description of a built-in function, or an empty string for any other name.
 pub fn description(name: &str) -> &'static str {
     let found = DESCRIPTIONS.binary_search_by_key(&name, |(known, _)| known);
-    found.map_or("", |place| DESCRIPTIONS[place].1)
+    found.map_or("", |index| DESCRIPTIONS[index].1)
 }
 
 #[cfg(test)]

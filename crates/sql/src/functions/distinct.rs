@@ -47,16 +47,16 @@ fn registers(state: &[u8]) -> Vec<u8> {
 /// Adds a hash to the state, keeping the hashes sorted.
 fn with_hash(state: &[u8], hash: u64) -> Vec<u8> {
     let (hashes, _) = state.as_chunks::<8>();
-    let place = match hashes.binary_search(&hash.to_be_bytes()) {
+    let index = match hashes.binary_search(&hash.to_be_bytes()) {
         Ok(_) => return state.to_vec(),
-        Err(place) => place * 8,
+        Err(index) => index * 8,
     };
     if state.len() + 8 >= REGISTERS {
         let mut registers = registers(state);
         note(&mut registers, hash);
         return registers;
     }
-    [&state[..place], &hash.to_be_bytes(), &state[place..]].concat()
+    [&state[..index], &hash.to_be_bytes(), &state[index..]].concat()
 }
 
 fn bytes_of(state: &Datum) -> &[u8] {

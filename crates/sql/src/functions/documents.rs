@@ -17,7 +17,7 @@ pub(super) fn register(functions: &mut Functions) {
         for step in &steps {
             found = found.and_then(|value| match step {
                 Step::Member(name) => value.get(name),
-                Step::Element(place) => value.elements().get(*place),
+                Step::Element(index) => value.elements().get(*index),
             });
         }
         Ok(found.map_or(Datum::Null, text))

@@ -1,6 +1,6 @@
 //! Functions that mask the characters of a string.
 
-use super::{Functions, text_of, whole_of};
+use super::{Functions, integer_of, text_of};
 use crate::datum::Datum;
 
 /// Mask characters for uppercase letters, lowercase letters, digits and all other characters.
@@ -28,7 +28,7 @@ fn mask(masks: &Masks, character: char) -> char {
 fn masked(text: &str, masks: &Masks, is_hidden: impl Fn(usize) -> bool) -> Datum {
     let characters = text.chars().enumerate();
     let hide =
-        |(place, character)| if is_hidden(place) { mask(masks, character) } else { character };
+        |(index, character)| if is_hidden(index) { mask(masks, character) } else { character };
     Datum::text(characters.map(hide).collect::<String>())
 }
 
@@ -44,10 +44,10 @@ pub(super) fn register(functions: &mut Functions) {
         });
     }
     let parts: [(&str, Hides); 4] = [
-        ("MASK_LEFT", |place, _, count| place < count),
-        ("MASK_RIGHT", |place, all, count| place + count >= all),
-        ("MASK_KEEP_LEFT", |place, _, count| place >= count),
-        ("MASK_KEEP_RIGHT", |place, all, count| place + count < all),
+        ("MASK_LEFT", |index, _, count| index < count),
+        ("MASK_RIGHT", |index, all, count| index + count >= all),
+        ("MASK_KEEP_LEFT", |index, _, count| index >= count),
+        ("MASK_KEEP_RIGHT", |index, all, count| index + count < all),
     ];
     for (name, hides) in parts {
         for params in ["STRING, INTEGER", "STRING, INTEGER, STRING, STRING, STRING, STRING"] {
@@ -55,12 +55,12 @@ pub(super) fn register(functions: &mut Functions) {
                 if a[0].is_null() {
                     return Ok(Datum::Null);
                 }
-                let count = usize::try_from(whole_of(a, 1)).map_err(|_| {
+                let count = usize::try_from(integer_of(a, 1)).map_err(|_| {
                     format!("function {name} requires a non-negative number of characters to mask or skip")
                 })?;
                 let text = text_of(a, 0);
                 let all = text.chars().count();
-                Ok(masked(text, &masks_of(&a[2..]), |place| hides(place, all, count)))
+                Ok(masked(text, &masks_of(&a[2..]), |index| hides(index, all, count)))
             });
         }
     }

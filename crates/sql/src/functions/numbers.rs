@@ -2,7 +2,7 @@
 
 use ottla_java::decimal::{Decimal, Rounding};
 
-use super::{CallResult, Functions, Surroundings, double_of, whole_of};
+use super::{CallResult, Functions, Surroundings, double_of, integer_of};
 use crate::datum::Datum;
 use crate::types::SqlType;
 
@@ -177,7 +177,7 @@ fn rounding(functions: &mut Functions) {
 
 /// Returns the number of decimal places, which is the second argument.
 fn digits_of(arguments: &[Datum]) -> Result<i32, String> {
-    let digits = i32::try_from(whole_of(arguments, 1)).unwrap_or(i32::MAX);
+    let digits = i32::try_from(integer_of(arguments, 1)).unwrap_or(i32::MAX);
     if digits.unsigned_abs() > 1000 {
         return Err(format!("Cannot round to {digits} digits"));
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::aggregate::{AggregateFunction, Fold, Made, Making};
+use super::aggregate::{AggregateFunction, AggregateInputs, Fold, Made};
 use super::aggregates::nested;
 use super::{CallResult, Functions, elements_of};
 use crate::datum::Datum;
@@ -33,7 +33,7 @@ pub(super) fn register(functions: &mut Functions) {
 }
 
 /// Returns the integer constant argument, if any. Fails unless it is positive.
-fn number(making: &Making<'_>) -> Result<Option<usize>, String> {
+fn number(making: &AggregateInputs<'_>) -> Result<Option<usize>, String> {
     let number = making.constants.iter().find_map(Datum::as_i64);
     let checked = |number: i64| usize::try_from(number).ok().filter(|number| *number > 0);
     number
@@ -49,21 +49,21 @@ struct Top {
     fields: Option<Vec<Arc<str>>>,
 }
 
-fn top(making: &Making<'_>, is_distinct: bool) -> Result<Made, String> {
+fn top(making: &AggregateInputs<'_>, is_distinct: bool) -> Result<Made, String> {
     let count = number(making)?.unwrap_or(1);
     let result = SqlType::array(making.arguments[0].clone());
     Ok(nested(result, Top { count, is_distinct, fields: None }))
 }
 
-fn top_with_columns(making: &Making<'_>) -> Result<Made, String> {
+fn top_with_columns(making: &AggregateInputs<'_>) -> Result<Made, String> {
     let count = number(making)?.unwrap_or(1);
     let name =
-        |place: usize| if place == 0 { "sort_col".to_owned() } else { format!("col{}", place - 1) };
+        |index: usize| if index == 0 { "sort_col".to_owned() } else { format!("col{}", index - 1) };
     let fields: Vec<_> = making
         .arguments
         .iter()
         .enumerate()
-        .map(|(place, kind)| (name(place), kind.clone()))
+        .map(|(index, kind)| (name(index), kind.clone()))
         .collect();
     let names = fields.iter().map(|(name, _)| Arc::from(&name[..])).collect();
     let result = SqlType::array(SqlType::Struct(fields));
@@ -84,8 +84,8 @@ impl Top {
             if self.is_distinct && kept.contains(&value) {
                 continue;
             }
-            let place = kept.iter().position(|other| sorted_by(other) < sorted_by(&value));
-            kept.insert(place.unwrap_or(kept.len()), value);
+            let index = kept.iter().position(|other| sorted_by(other) < sorted_by(&value));
+            kept.insert(index.unwrap_or(kept.len()), value);
             kept.truncate(self.count);
         }
         Datum::array(kept)
@@ -124,7 +124,7 @@ struct ByOffset {
     count: Option<usize>,
 }
 
-fn by_offset(making: &Making<'_>, is_latest: bool) -> Result<Made, String> {
+fn by_offset(making: &AggregateInputs<'_>, is_latest: bool) -> Result<Made, String> {
     let count = number(making)?;
     let ignores_nulls = !making.constants.contains(&Datum::Boolean(false));
     let kind = making.arguments[0].clone();

@@ -9,7 +9,7 @@ use crate::error::{Result, refuse};
 use crate::parser::syntax::Expr;
 
 /// Functions that use some arguments conditionally, with the index of the first such argument.
-const CHOOSING: [(&str, usize); 3] = [("COALESCE", 1), ("ELT", 1), ("IFNULL", 1)];
+const CONDITIONAL_FUNCTIONS: [(&str, usize); 3] = [("COALESCE", 1), ("ELT", 1), ("IFNULL", 1)];
 
 impl Functions {
     /// Rejects table functions that are nested or evaluated conditionally.
@@ -29,7 +29,7 @@ impl Functions {
                     ("used in lambdas", arguments.iter().filter(is_lambda).any(makes_rows))
                 }
                 Expr::Call(name, arguments) => {
-                    let first = CHOOSING.iter().find(|(choosing, _)| choosing == name);
+                    let first = CONDITIONAL_FUNCTIONS.iter().find(|(choosing, _)| choosing == name);
                     let first = first.map_or(usize::MAX, |(_, first)| *first);
                     ("used in conditional arguments", arguments.iter().skip(first).any(makes_rows))
                 }

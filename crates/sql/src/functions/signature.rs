@@ -105,13 +105,13 @@ fn split(text: &str) -> Vec<&str> {
     let mut depth = 0;
     let mut start = 0;
     let mut parts = Vec::new();
-    for (place, character) in text.char_indices() {
+    for (index, character) in text.char_indices() {
         match character {
             '<' | '(' => depth += 1,
             '>' | ')' => depth -= 1,
             ',' if depth == 0 => {
-                parts.push(text[start..place].trim());
-                start = place + 1;
+                parts.push(text[start..index].trim());
+                start = index + 1;
             }
             _ => {}
         }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use fancy_regex::Regex;
 use md5::{Digest, Md5};
 
-use super::{CallResult, Functions, Surroundings, text_of, whole_of};
+use super::{CallResult, Functions, Surroundings, integer_of, text_of};
 use crate::datum::Datum;
 
 pub(super) fn register(functions: &mut Functions, surroundings: &Surroundings) {
@@ -90,7 +90,7 @@ fn cases(functions: &mut Functions) {
         Ok(Datum::text(text))
     });
     functions.strict("CHR", "INTEGER", "STRING", |a| {
-        let character = u32::try_from(whole_of(a, 0)).ok().and_then(char::from_u32);
+        let character = u32::try_from(integer_of(a, 0)).ok().and_then(char::from_u32);
         Ok(character.map_or(Datum::Null, |character| Datum::text(character.to_string())))
     });
     functions.strict("CHR", "STRING", "STRING", |a| Ok(unescape(text_of(a, 0))));
@@ -142,12 +142,12 @@ fn joined(functions: &mut Functions) {
         _ => Ok(Datum::Null),
     });
     functions.lenient("ELT", "INTEGER, STRING...", "STRING", |a| {
-        let place = usize::try_from(whole_of(a, 0)).unwrap_or(0);
-        Ok(a.get(place).filter(|_| place > 0).cloned().unwrap_or_default())
+        let index = usize::try_from(integer_of(a, 0)).unwrap_or(0);
+        Ok(a.get(index).filter(|_| index > 0).cloned().unwrap_or_default())
     });
     functions.lenient("FIELD", "STRING, STRING...", "INTEGER", |a| {
         let found = a[1..].iter().position(|text| !text.is_null() && *text == a[0]);
-        Ok(whole(found.map_or(0, |place| place + 1)))
+        Ok(whole(found.map_or(0, |index| index + 1)))
     });
 }
 
@@ -157,33 +157,34 @@ fn parts(functions: &mut Functions) {
     functions.strict("LEN", "BYTES", "INTEGER", |a| Ok(whole(bytes_of(a, 0).len())));
     for (name, is_left) in [("LPAD", true), ("RPAD", false)] {
         functions.strict(name, "STRING, INTEGER, STRING", "STRING", move |a| {
-            let padded = pad(&units(text_of(a, 0)), whole_of(a, 1), &units(text_of(a, 2)), is_left);
+            let padded =
+                pad(&units(text_of(a, 0)), integer_of(a, 1), &units(text_of(a, 2)), is_left);
             Ok(padded.map_or(Datum::Null, |units| from_units(&units)))
         });
         functions.strict(name, "BYTES, INTEGER, BYTES", "BYTES", move |a| {
-            let padded = pad(bytes_of(a, 0), whole_of(a, 1), bytes_of(a, 2), is_left);
+            let padded = pad(bytes_of(a, 0), integer_of(a, 1), bytes_of(a, 2), is_left);
             Ok(padded.map_or(Datum::Null, |bytes| Datum::Bytes(bytes.into())))
         });
     }
     functions.strict("SUBSTRING", "STRING, INTEGER", "STRING", |a| {
-        Ok(from_units(part(&units(text_of(a, 0)), whole_of(a, 1), i64::MAX)))
+        Ok(from_units(part(&units(text_of(a, 0)), integer_of(a, 1), i64::MAX)))
     });
     functions.strict("SUBSTRING", "STRING, INTEGER, INTEGER", "STRING", |a| {
-        Ok(from_units(part(&units(text_of(a, 0)), whole_of(a, 1), whole_of(a, 2))))
+        Ok(from_units(part(&units(text_of(a, 0)), integer_of(a, 1), integer_of(a, 2))))
     });
     let bytes = |a: &[Datum], length| {
-        Datum::Bytes(Bytes::copy_from_slice(part(bytes_of(a, 0), whole_of(a, 1), length)))
+        Datum::Bytes(Bytes::copy_from_slice(part(bytes_of(a, 0), integer_of(a, 1), length)))
     };
     functions.strict("SUBSTRING", "BYTES, INTEGER", "BYTES", move |a| Ok(bytes(a, i64::MAX)));
     functions.strict("SUBSTRING", "BYTES, INTEGER, INTEGER", "BYTES", move |a| {
-        Ok(bytes(a, whole_of(a, 2)))
+        Ok(bytes(a, integer_of(a, 2)))
     });
     functions.lenient("INSTR", "STRING, STRING", "INTEGER", |a| Ok(whole(place_of(a, 1, 1))));
     functions.lenient("INSTR", "STRING, STRING, INTEGER", "INTEGER", |a| {
-        Ok(whole(place_of(a, whole_of(a, 2), 1)))
+        Ok(whole(place_of(a, integer_of(a, 2), 1)))
     });
     functions.lenient("INSTR", "STRING, STRING, INTEGER, INTEGER", "INTEGER", |a| {
-        Ok(whole(place_of(a, whole_of(a, 2), whole_of(a, 3))))
+        Ok(whole(place_of(a, integer_of(a, 2), integer_of(a, 3))))
     });
     functions.strict("REPLACE", "STRING, STRING, STRING", "STRING", |a| {
         Ok(Datum::text(text_of(a, 0).replace(text_of(a, 1), text_of(a, 2))))
@@ -210,9 +211,9 @@ fn parts(functions: &mut Functions) {
             parts.extend(rest.chunks(1).map(|byte| Datum::Bytes(Bytes::copy_from_slice(byte))));
             return Ok(Datum::array(parts));
         }
-        while let Some(place) = rest.windows(delimiter.len()).position(|part| part == delimiter) {
-            parts.push(Datum::Bytes(Bytes::copy_from_slice(&rest[..place])));
-            rest = &rest[place + delimiter.len()..];
+        while let Some(index) = rest.windows(delimiter.len()).position(|part| part == delimiter) {
+            parts.push(Datum::Bytes(Bytes::copy_from_slice(&rest[..index])));
+            rest = &rest[index + delimiter.len()..];
         }
         parts.push(Datum::Bytes(Bytes::copy_from_slice(rest)));
         Ok(Datum::array(parts))
@@ -250,8 +251,8 @@ fn part<T>(value: &[T], from: i64, length: i64) -> &[T] {
     let total = i64::try_from(value.len()).unwrap_or(i64::MAX);
     let start = if from < 0 { (total + from).max(0) } else { (from - 1).clamp(0, total) };
     let end = start.saturating_add(length.max(0)).min(total);
-    let place = |place: i64| usize::try_from(place).unwrap_or(0);
-    &value[place(start)..place(end)]
+    let index = |index: i64| usize::try_from(index).unwrap_or(0);
+    &value[index(start)..index(end)]
 }
 
 /// Returns the 1-based position of the nth occurrence of a substring, or 0 if not found. A negative
@@ -263,7 +264,7 @@ fn place_of(arguments: &[Datum], from: i64, nth: i64) -> usize {
     let text = units(text_of(arguments, 0));
     let wanted = units(text_of(arguments, 1));
     let Some(last) = text.len().checked_sub(wanted.len()) else { return 0 };
-    let is_there = |place: &usize| text[*place..].starts_with(&wanted);
+    let is_there = |index: &usize| text[*index..].starts_with(&wanted);
     let skipped = usize::try_from(from.unsigned_abs() - 1).unwrap_or(usize::MAX);
     let nth = usize::try_from(nth - 1).unwrap_or(usize::MAX);
     let found = if from > 0 {
@@ -272,7 +273,7 @@ fn place_of(arguments: &[Datum], from: i64, nth: i64) -> usize {
         let start = text.len().checked_sub(skipped + 1).map(|start| start.min(last));
         start.and_then(|start| (0..=start).rev().filter(is_there).nth(nth))
     };
-    found.map_or(0, |place| place + 1)
+    found.map_or(0, |index| index + 1)
 }
 
 /// Compiles a regular expression. Fails for an invalid pattern, as Java does.
@@ -306,12 +307,12 @@ fn patterns(functions: &mut Functions) {
     }
     functions.strict("REGEXP_EXTRACT", "STRING, STRING", "STRING", |a| extract(a, 0));
     functions.strict("REGEXP_EXTRACT", "STRING, STRING, INTEGER", "STRING", |a| {
-        extract(a, whole_of(a, 2))
+        extract(a, integer_of(a, 2))
     });
     functions
         .strict("REGEXP_EXTRACT_ALL", "STRING, STRING", "ARRAY<STRING>", |a| extract_all(a, 0));
     functions.strict("REGEXP_EXTRACT_ALL", "STRING, STRING, INTEGER", "ARRAY<STRING>", |a| {
-        extract_all(a, whole_of(a, 2))
+        extract_all(a, integer_of(a, 2))
     });
     functions.strict("REGEXP_REPLACE", "STRING, STRING, STRING", "STRING", |a| {
         // In Java, `$1a` is group 1 followed by `a`, but here it would be a group named `1a`.
@@ -345,8 +346,8 @@ fn from_hex(text: &str) -> Result<Vec<u8>, String> {
         .or_else(|| text.strip_prefix("X'")?.strip_suffix('\''))
         .unwrap_or(text);
     let plain = if plain.len() % 2 == 1 { format!("0{plain}") } else { plain.to_owned() };
-    let byte = |place: usize| {
-        let digits = plain.get(place..place + 2).and_then(|pair| u8::from_str_radix(pair, 16).ok());
+    let byte = |index: usize| {
+        let digits = plain.get(index..index + 2).and_then(|pair| u8::from_str_radix(pair, 16).ok());
         digits.ok_or_else(|| format!("Can't decode hex string: {text}"))
     };
     (0..plain.len()).step_by(2).map(byte).collect()
@@ -458,7 +459,7 @@ mod tests {
 
     #[test]
     fn searches_run_in_both_directions() {
-        let place = |from, nth| {
+        let index = |from, nth| {
             let arguments = [
                 Datum::text("corporate floor"),
                 Datum::text("or"),
@@ -467,9 +468,9 @@ mod tests {
             ];
             call("INSTR", &arguments)
         };
-        assert_eq!(place(1, 1), Datum::Integer(2));
-        assert_eq!(place(3, 2), Datum::Integer(14));
-        assert_eq!(place(-3, 2), Datum::Integer(2));
+        assert_eq!(index(1, 1), Datum::Integer(2));
+        assert_eq!(index(3, 2), Datum::Integer(14));
+        assert_eq!(index(-3, 2), Datum::Integer(2));
     }
 
     #[test]

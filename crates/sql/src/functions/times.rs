@@ -2,7 +2,7 @@
 
 use jiff::tz::TimeZone;
 
-use super::{CallResult, Functions, Surroundings, text_of, whole_of};
+use super::{CallResult, Functions, Surroundings, integer_of, text_of};
 use crate::datum::Datum;
 use crate::parser::query::unit_milliseconds;
 use crate::time::{self, DAY, Pattern, offset, zone};
@@ -14,15 +14,16 @@ pub(super) fn register(functions: &mut Functions, surroundings: &Surroundings) {
     let now = surroundings.now.clone();
     functions.lenient("UNIX_TIMESTAMP", "", "BIGINT", move |_| Ok(Datum::Bigint(now())));
     functions
-        .strict("UNIX_TIMESTAMP", "TIMESTAMP", "BIGINT", |a| Ok(Datum::Bigint(whole_of(a, 0))));
+        .strict("UNIX_TIMESTAMP", "TIMESTAMP", "BIGINT", |a| Ok(Datum::Bigint(integer_of(a, 0))));
     let now = surroundings.now.clone();
     functions.lenient("UNIX_DATE", "", "INTEGER", move |_| Ok(Datum::Integer(day_of(now()))));
-    functions.strict("UNIX_DATE", "DATE", "INTEGER", |a| Ok(Datum::Integer(small(whole_of(a, 0)))));
     functions
-        .strict("FROM_UNIXTIME", "BIGINT", "TIMESTAMP", |a| Ok(Datum::Timestamp(whole_of(a, 0))));
-    functions.strict("FROM_DAYS", "INTEGER", "DATE", |a| Ok(Datum::Date(small(whole_of(a, 0)))));
+        .strict("UNIX_DATE", "DATE", "INTEGER", |a| Ok(Datum::Integer(small(integer_of(a, 0)))));
+    functions
+        .strict("FROM_UNIXTIME", "BIGINT", "TIMESTAMP", |a| Ok(Datum::Timestamp(integer_of(a, 0))));
+    functions.strict("FROM_DAYS", "INTEGER", "DATE", |a| Ok(Datum::Date(small(integer_of(a, 0)))));
     functions.strict("CONVERT_TZ", "TIMESTAMP, STRING, STRING", "TIMESTAMP", |a| {
-        let time = whole_of(a, 0);
+        let time = integer_of(a, 0);
         let from = zone(text_of(a, 1))?;
         let to = zone(text_of(a, 2))?;
         Ok(Datum::Timestamp(time - offset(time, &from) + offset(time, &to)))
@@ -41,19 +42,19 @@ fn arithmetic(functions: &mut Functions) {
     for (suffix, sign) in [("ADD", 1), ("SUB", -1)] {
         let span = move |a: &[Datum]| -> Result<i64, String> {
             let unit = unit_milliseconds(text_of(a, 0)).ok_or("Unknown unit of time")?;
-            whole_of(a, 1)
+            integer_of(a, 1)
                 .checked_mul(unit * sign)
                 .ok_or_else(|| "The interval is too long".to_owned())
         };
         functions.strict(&format!("DATE{suffix}"), "UNIT, INTEGER, DATE", "DATE", move |a| {
-            Ok(Datum::Date(day_of(whole_of(a, 2) * DAY + span(a)?)))
+            Ok(Datum::Date(day_of(integer_of(a, 2) * DAY + span(a)?)))
         });
         functions.strict(&format!("TIME{suffix}"), "UNIT, INTEGER, TIME", "TIME", move |a| {
-            Ok(Datum::Time(small((whole_of(a, 2) + span(a)?).rem_euclid(DAY))))
+            Ok(Datum::Time(small((integer_of(a, 2) + span(a)?).rem_euclid(DAY))))
         });
         let name = format!("TIMESTAMP{suffix}");
         functions.strict(&name, "UNIT, INTEGER, TIMESTAMP", "TIMESTAMP", move |a| {
-            whole_of(a, 2)
+            integer_of(a, 2)
                 .checked_add(span(a)?)
                 .map(Datum::Timestamp)
                 .ok_or("The timestamp is out of range".to_owned())
@@ -79,18 +80,18 @@ fn write(kind: &str, arguments: &[Datum], milliseconds: i64, usual: &TimeZone) -
 
 fn formatting(functions: &mut Functions) {
     functions.strict("FORMAT_DATE", "DATE, STRING", "STRING", |a| {
-        write("date", a, whole_of(a, 0) * DAY, &TimeZone::UTC)
+        write("date", a, integer_of(a, 0) * DAY, &TimeZone::UTC)
     });
     functions.strict("FORMAT_TIME", "TIME, STRING", "STRING", |a| {
-        write("time", a, whole_of(a, 0), &TimeZone::UTC)
+        write("time", a, integer_of(a, 0), &TimeZone::UTC)
     });
     functions.strict("DATETOSTRING", "INTEGER, STRING", "STRING", |a| {
-        write("date", a, whole_of(a, 0) * DAY, &TimeZone::UTC)
+        write("date", a, integer_of(a, 0) * DAY, &TimeZone::UTC)
     });
     for zone in ["", ", STRING"] {
         let params = format!("TIMESTAMP, STRING{zone}");
         functions.strict("FORMAT_TIMESTAMP", &params, "STRING", |a| {
-            write("timestamp", a, whole_of(a, 0), &TimeZone::UTC)
+            write("timestamp", a, integer_of(a, 0), &TimeZone::UTC)
         });
     }
 }
@@ -101,7 +102,7 @@ pub(super) fn register_zoned(functions: &mut Functions, usual: &TimeZone) {
         let params = format!("BIGINT, STRING{zone}");
         let own = usual.clone();
         functions.strict("TIMESTAMPTOSTRING", &params, "STRING", move |a| {
-            write("timestamp", a, whole_of(a, 0), &own)
+            write("timestamp", a, integer_of(a, 0), &own)
         });
         let params = format!("STRING, STRING{zone}");
         let own = usual.clone();

@@ -48,7 +48,7 @@ fn parse(text: &str) -> Result<Url<'_>, String> {
     let (authority, path) = authority.split_at(authority.find('/').unwrap_or(authority.len()));
     url.path = Some(path);
     let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-    let port_at = host.rfind(':').filter(|place| !host[*place..].contains(']'));
+    let port_at = host.rfind(':').filter(|index| !host[*index..].contains(']'));
     let (host, port) = host.split_at(port_at.unwrap_or(host.len()));
     url.host = Some(host).filter(|host| !host.is_empty());
     url.port = port.strip_prefix(':').and_then(|port| port.parse().ok());

@@ -461,7 +461,7 @@ mod tests {
     }
 
     #[test]
-    fn operators_bind_by_their_strength() {
+    fn operators_follow_precedence() {
         assert_eq!(
             printed("a or b and not c = 1 + 2 * -3"),
             "(A OR (B AND (NOT (C = (1 + (2 * -3))))))"

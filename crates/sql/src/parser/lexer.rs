@@ -159,14 +159,14 @@ impl Lexer<'_> {
     fn quoted(&self, quote: char) -> Result<(String, usize)> {
         let mut content = String::new();
         let mut characters = self.rest().char_indices().skip(1).peekable();
-        while let Some((place, character)) = characters.next() {
+        while let Some((index, character)) = characters.next() {
             if character != quote {
                 content.push(character);
             } else if characters.peek().is_some_and(|(_, next)| *next == quote) {
                 content.push(quote);
                 characters.next();
             } else {
-                return Ok((content, place + 1));
+                return Ok((content, index + 1));
             }
         }
         Err(self.unfinished(if quote == '\'' { "text" } else { "name" }))
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn places_count_characters_from_one() {
+    fn locations_count_characters_from_one() {
         let tokens = tokens("ä b\n /* x\n */ c").expect("words");
         let places: Vec<_> = tokens.iter().map(|token| (token.at.line, token.at.column)).collect();
         assert_eq!(places, [(1, 1), (1, 3), (3, 5), (3, 6)]);

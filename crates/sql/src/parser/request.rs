@@ -127,9 +127,9 @@ impl Command {
 fn connector_without_values(words: &[Token]) -> String {
     let is_symbol = |token: &Token, symbol| token.kind == TokenKind::Symbol(symbol);
     let open = words.iter().position(|token| is_symbol(token, "(")).unwrap_or(words.len());
-    let word = |(place, token): (usize, &Token)| match &token.kind {
+    let word = |(index, token): (usize, &Token)| match &token.kind {
         // The connector name precedes `WITH` and keeps its case.
-        TokenKind::Word(word) if place + 2 != open => word.clone(),
+        TokenKind::Word(word) if index + 2 != open => word.clone(),
         _ => token.text.clone(),
     };
     let head: Vec<_> = words[..open].iter().enumerate().map(word).collect();
@@ -344,7 +344,7 @@ mod tests {
     use crate::parser::script;
 
     #[test]
-    fn texts_of_connectors_have_no_passwords() {
+    fn connector_statement_text_masks_passwords() {
         let text = "create source connector if not exists Jdbc with (\"connector.class\" = 'PostgresSource',
                     'connection.password'='a, (b) = c', 'tasks.max' = 1); SHOW CONNECTORS;";
         let parsed = script(text, &Default::default(), &mut Default::default()).expect("valid");

@@ -87,11 +87,11 @@ pub fn statements(text: &str) -> Vec<(usize, usize)> {
     let mut start = 0;
     let mut at = 0;
     let mut found = Vec::new();
-    while let Some(place) = text[at..].find([';', '\'', '"', '`', '-', '/']) {
-        at += place;
+    while let Some(index) = text[at..].find([';', '\'', '"', '`', '-', '/']) {
+        at += index;
         let rest = &text[at..];
         let end_of = |end: &str, first: usize| {
-            rest[first..].find(end).map_or(rest.len(), |place| first + place + end.len())
+            rest[first..].find(end).map_or(rest.len(), |index| first + index + end.len())
         };
         at += match rest.as_bytes()[0] {
             b';' => {
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_of_a_script_serve_the_statements_behind_them() {
+    fn script_variables_apply_to_later_statements() {
         let text = "DEFINE t = 'a-b.c';\nPRINT ${t} FROM BEGINNING LIMIT 3;";
         let parsed = script(text, &HashMap::new(), &mut HashMap::new()).expect("valid");
         let Some(Command::Request(Request::Print(print), text)) = parsed.last() else {

@@ -117,7 +117,7 @@ impl Parser<'_> {
     fn statement_text(&self) -> &str {
         let is_semicolon = |token: &Token| token.kind == TokenKind::Symbol(";");
         let before = self.tokens[..self.at].iter().rposition(is_semicolon);
-        let start = self.tokens[before.map_or(0, |place| place + 1)].bytes.0;
+        let start = self.tokens[before.map_or(0, |index| index + 1)].bytes.0;
         let after = self.tokens[self.at..].iter().find(|token| is_semicolon(token));
         &self.text[start..after.map_or(self.text.len(), |token| token.bytes.1)]
     }

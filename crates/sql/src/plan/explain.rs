@@ -43,7 +43,7 @@ impl Step {
             }
             Self::Filter(..) => "filter".to_owned(),
             Self::Rekey(..) => "new key".to_owned(),
-            Self::Reshuffle { name, .. } => format!("repartition through {name}"),
+            Self::Repartition { name, .. } => format!("repartition through {name}"),
             Self::Rows(..) => "table functions".to_owned(),
             Self::Join { kind, .. } => kind.words().to_lowercase(),
             Self::ForeignJoin { is_left: true, .. } => "left outer join by foreign key".to_owned(),

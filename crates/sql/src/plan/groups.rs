@@ -188,9 +188,9 @@ impl Planner<'_> {
         let mut has_nested_state = false;
         let mut streams_only = Vec::new();
         for (number, call) in calls.iter().enumerate() {
-            let (aggregate, kind, is_nested, serves_tables) =
+            let (aggregate, kind, is_nested, supports_tables) =
                 self.aggregate_call(names, &input, call)?;
-            if let (Expr::Call(name, _), false) = (call, serves_tables) {
+            if let (Expr::Call(name, _), false) = (call, supports_tables) {
                 streams_only.push(name.clone());
             }
             has_nested_state |= is_nested;
@@ -292,7 +292,7 @@ impl Planner<'_> {
             is_count_star || name == "COUNT" && inside == [Expr::column(ROW_COLUMNS[0].0)];
         let arguments = if counts_rows { Vec::new() } else { arguments };
         let aggregate = AggregateCall { fold: chosen.made.fold, arguments };
-        Ok((aggregate, chosen.made.result, chosen.made.has_nested_state, chosen.serves_tables))
+        Ok((aggregate, chosen.made.result, chosen.made.has_nested_state, chosen.supports_tables))
     }
 }
 

@@ -99,7 +99,7 @@ pub enum Step {
     /// Changes the key. An empty list removes the key.
     Rekey(Relation, Vec<Typed>),
     /// Passes rows through a repartition topic, which gives them the relation's partitioning.
-    Reshuffle {
+    Repartition {
         /// Input rows.
         input: Relation,
         /// Prefix of the topic's name.
@@ -150,7 +150,7 @@ impl Step {
             Self::Filter(input, _)
             | Self::Rekey(input, _)
             | Self::Rows(input, _)
-            | Self::Reshuffle { input, .. } => vec![input],
+            | Self::Repartition { input, .. } => vec![input],
             Self::Aggregate(step) => vec![&step.input],
             Self::Join { left, right, .. } | Self::ForeignJoin { left, right, .. } => {
                 vec![left, right]
@@ -193,7 +193,7 @@ pub struct Planned {
     pub first: Arc<Source>,
     /// For each value, its index in the key if it is a key column. Empty unless the result goes to
     /// a client.
-    pub key_places: Vec<Option<usize>>,
+    pub key_indexes: Vec<Option<usize>>,
 }
 
 /// Evaluates an expression, returning null if it fails.

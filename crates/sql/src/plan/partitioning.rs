@@ -179,10 +179,10 @@ impl Relation {
         match &*self.step {
             Step::Source(_) if are_repartitioned => Vec::new(),
             Step::Source(source) => vec![&source.format.topic],
-            Step::Reshuffle { input, .. } if are_repartitioned => {
+            Step::Repartition { input, .. } if are_repartitioned => {
                 [input.topics(true), input.topics(false)].concat()
             }
-            Step::Reshuffle { .. } => Vec::new(),
+            Step::Repartition { .. } => Vec::new(),
             step => step
                 .inputs()
                 .into_iter()
@@ -197,7 +197,7 @@ impl Relation {
             // The records of a table need no store before they are repartitioned.
             input.kind = SourceKind::Stream;
         }
-        Self { partitioning: by.clone(), ..self }.then(Step::Reshuffle {
+        Self { partitioning: by.clone(), ..self }.then(Step::Repartition {
             input,
             name,
             has_priority: false,
@@ -206,8 +206,9 @@ impl Relation {
 
     /// Gives repartitioned rows priority over the other inputs of their task.
     pub(super) fn with_priority(self) -> Self {
-        let Step::Reshuffle { input, name, .. } = &*self.step else { return self };
-        let step = Step::Reshuffle { input: input.clone(), name: name.clone(), has_priority: true };
+        let Step::Repartition { input, name, .. } = &*self.step else { return self };
+        let step =
+            Step::Repartition { input: input.clone(), name: name.clone(), has_priority: true };
         self.then(step)
     }
 

@@ -141,7 +141,7 @@ impl Planner<'_> {
     }
 
     /// Rejects table functions that are nested or evaluated conditionally.
-    fn check_places_of_rows(&self, query: &Query) -> Result<()> {
+    fn check_table_function_use(&self, query: &Query) -> Result<()> {
         query.items.iter().try_for_each(|item| match item {
             SelectItem::Expression(expression, _) | SelectItem::Fields(expression) => {
                 self.functions.check_rows(expression)
@@ -196,7 +196,7 @@ impl Planner<'_> {
         self.check_rows(query)?;
         let is_new = target.is_none_or(|target| !target.is_stored);
         if is_new {
-            self.check_places_of_rows(query)?;
+            self.check_table_function_use(query)?;
         }
         let mut names = self.names(query, version)?;
         if is_new {
@@ -540,7 +540,7 @@ impl Planner<'_> {
             has_nested_state: false,
             shown: query.clone(),
             first,
-            key_places: Vec::new(),
+            key_indexes: Vec::new(),
         })
     }
 
@@ -553,7 +553,7 @@ impl Planner<'_> {
     ) -> Result<Planned> {
         let mut columns = Vec::new();
         let mut values = Vec::new();
-        let mut key_places = Vec::new();
+        let mut key_indexes = Vec::new();
         for item in &items {
             let inside = names.inside(&item.expression);
             let typed = self.compile(&rows.columns, &inside)?;
@@ -567,12 +567,12 @@ impl Planner<'_> {
             if columns.iter().any(|column: &Column| column.name == item.name) {
                 refuse!("Duplicate value columns found in schema: `{}` {kind}", item.name);
             }
-            key_places.push(keys.place(&inside));
+            key_indexes.push(keys.place(&inside));
             columns.push(Column::value(&item.name, kind));
             values.push(typed);
         }
         let first = names.sources[0].source.clone();
         let shown = query.clone();
-        Ok(Planned { rows, columns, values, has_nested_state: false, shown, first, key_places })
+        Ok(Planned { rows, columns, values, has_nested_state: false, shown, first, key_indexes })
     }
 }

@@ -38,7 +38,7 @@ pub(super) struct Keys {
 }
 
 /// The result's items, split into keys and values.
-pub(super) struct Parted {
+pub(super) struct SplitItems {
     pub keys: Vec<(String, SqlType)>,
     pub values: Vec<Item>,
 }
@@ -146,7 +146,7 @@ impl Keys {
         sink: &str,
         items: Vec<Item>,
         inside: &dyn Fn(&Expr) -> Expr,
-    ) -> Result<Parted> {
+    ) -> Result<SplitItems> {
         let column = |item: &Item| match inside(&item.expression) {
             Expr::Column(None, name, _) => Some(name),
             _ => None,
@@ -181,7 +181,7 @@ impl Keys {
         let places = items.into_iter().enumerate();
         let values =
             places.filter(|(place, _)| !taken.contains(place)).map(|(_, item)| item).collect();
-        Ok(Parted { keys, values })
+        Ok(SplitItems { keys, values })
     }
 
     fn repeated(&self, holder: &str, mut names: Vec<&str>) -> Error {
@@ -248,7 +248,7 @@ impl Keys {
 }
 
 /// Rejects duplicate column names.
-pub(super) fn check_names(parted: &Parted, kinds: &[Option<SqlType>]) -> Result<()> {
+pub(super) fn check_names(parted: &SplitItems, kinds: &[Option<SqlType>]) -> Result<()> {
     for (number, item) in parted.values.iter().enumerate() {
         let is_repeated = parted.values[..number].iter().any(|other| other.name == item.name)
             || parted.keys.iter().any(|(name, _)| *name == item.name);

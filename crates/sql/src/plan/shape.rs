@@ -80,7 +80,7 @@ fn add(relation: &Relation, texts: &Texts<'_>, steps: &mut Vec<StepShape>) {
     match &*relation.step {
         Step::Source(source) => steps.push(source_shape(source)),
         Step::Filter(input, _) => add(input, texts, steps),
-        Step::Reshuffle { input, .. } => add(input, texts, steps),
+        Step::Repartition { input, .. } => add(input, texts, steps),
         Step::Rekey(input, _) => {
             let keys = texts.list(texts.query.partition_by.iter().flatten());
             let properties = Some(vec![("keyExpressions", keys)]);

@@ -22,7 +22,7 @@ use crate::expression::Typed;
 use crate::limits::TopicLimits;
 use crate::parser::syntax::{WindowClause, WindowKind};
 use crate::plan::{AggregateCall, AggregateStep, Relation, Step, value_or_null};
-use crate::problems::{PlaceColumns, Problem, Reporter};
+use crate::problems::{LocationColumns, Problem, Reporter};
 use crate::row::RowValue;
 use crate::stored::{RowSerde, SourceRowSerde, value_len};
 
@@ -46,7 +46,7 @@ pub(super) struct Groups {
 #[derive(Clone)]
 struct Problems {
     reports: (String, Reporter),
-    places: PlaceColumns,
+    places: LocationColumns,
     /// Limits of the changelog.
     limits: Arc<TopicLimits>,
 }
@@ -54,7 +54,7 @@ struct Problems {
 /// Encoded size of a numeric state, which never grows.
 const NUMBER_BYTES: usize = 9;
 /// Overhead of a changelog record in addition to its key columns and states, in bytes.
-const AROUND_STATES: usize = 32;
+const CHANGELOG_OVERHEAD_BYTES: usize = 32;
 
 impl Groups {
     pub fn new(step: &AggregateStep) -> Self {
@@ -183,7 +183,8 @@ impl Groups {
         if states.iter().all(|state| value_len(state) <= NUMBER_BYTES) {
             return Ok(());
         }
-        let len = |row: &[Datum]| row.iter().map(value_len).sum::<usize>() + AROUND_STATES;
+        let len =
+            |row: &[Datum]| row.iter().map(value_len).sum::<usize>() + CHANGELOG_OVERHEAD_BYTES;
         let refusal =
             problems.limits.refusal_of_size(Some(len(key_of(group).0)), Some(len(states)));
         let Some(refusal) = refusal else { return Ok(()) };
@@ -287,7 +288,7 @@ impl Builder<'_> {
         let (query, reporter) = self.reports.clone()?;
         let changelog = format!("{}-{STORE}-changelog", self.application);
         let limits = self.limits.as_ref().map(|limits| limits.of(&changelog)).unwrap_or_default();
-        let places = PlaceColumns::of(&step.input.columns);
+        let places = LocationColumns::of(&step.input.columns);
         Some(Problems { reports: (query, reporter), places, limits })
     }
 
@@ -324,7 +325,7 @@ impl Builder<'_> {
         let arguments = step.calls.iter().flat_map(|call| &call.arguments);
         let mut used = Used::by(arguments);
         if !used.is_empty() {
-            used = used.and(PlaceColumns::of(&step.input.columns).places());
+            used = used.and(LocationColumns::of(&step.input.columns).places());
         }
         if !step.keeps_key {
             used = used.and(Used::by(&step.groups).places());

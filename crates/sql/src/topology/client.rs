@@ -29,7 +29,7 @@ impl Builder<'_> {
         let columns = &planned.rows.columns;
         let values: Vec<_> =
             planned.values.iter().map(|value| self.reported(value, columns)).collect();
-        let key_places = planned.key_places.clone();
+        let key_indexes = planned.key_indexes.clone();
         let used = self.used_by(&planned.rows, &values);
         let (stream, is_table) = match self.rows(&planned.rows, &used)? {
             Rows::Stream(mut flow) => {
@@ -55,10 +55,10 @@ impl Builder<'_> {
                     let (key, window) = key_of(key);
                     let ends = window.map(|window| [window.start, window.end].map(Datum::Bigint));
                     let key: Row = key.iter().cloned().chain(ends.into_iter().flatten()).collect();
-                    let column = |place: &Option<usize>| {
-                        place.and_then(|place| key.get(place).cloned()).unwrap_or_default()
+                    let column = |index: &Option<usize>| {
+                        index.and_then(|index| key.get(index).cloned()).unwrap_or_default()
                     };
-                    let columns = key_places.iter().map(column).collect();
+                    let columns = key_indexes.iter().map(column).collect();
                     receiver(ResultRow { columns, is_tombstone: true });
                 }
                 None => {}

@@ -15,7 +15,7 @@ use super::aggregate::Groups;
 use super::source::{Clock, ToRow};
 use super::{key_of, key_value};
 use crate::datum::{Datum, Row};
-use crate::expression::{PlaceOfRow, Typed};
+use crate::expression::{RecordLocator, Typed};
 use crate::plan::value_or_null;
 use crate::problems::RecordPlace;
 use crate::row::{RowRef, RowValue};
@@ -102,7 +102,7 @@ impl Projection {
     }
 
     /// Projects a row. Returns `None` for a null value.
-    pub fn of_row(&self, row: RowRef<'_>, place: PlaceOfRow<'_>) -> Option<Value> {
+    pub fn of_row(&self, row: RowRef<'_>, place: RecordLocator<'_>) -> Option<Value> {
         let column = |value: &Typed| value.value_in(row, place).unwrap_or_default();
         self.value(self.values.iter().map(column).collect())
     }
@@ -150,7 +150,7 @@ impl Steps {
         let Some(mut value) = value else { return Ok(self.without_value(key, timestamp)) };
         let mut key_place = None;
         if let Some(to_row) = &self.to_row {
-            key_place = to_row.key_alone().filter(|_| self.projection.is_some());
+            key_place = to_row.key_only_index().filter(|_| self.projection.is_some());
             if key_place.is_none() {
                 value = to_row.fill(context, value, (key, timestamp, headers))?;
             }
@@ -163,7 +163,7 @@ impl Steps {
             None => columns.into(),
         };
         let found = || context.record_metadata().map(|found| RecordPlace::within_topic(&found));
-        let place: PlaceOfRow<'_> = if self.to_row.is_some() { Some(&found) } else { None };
+        let place: RecordLocator<'_> = if self.to_row.is_some() { Some(&found) } else { None };
         let passes = |test: &Typed| matches!(test.value_in(row, place), Ok(Datum::Boolean(true)));
         if !self.tests.iter().all(passes) {
             return Ok(None);
@@ -214,7 +214,7 @@ impl Steps {
         Some(Outcome { key, value: None, timestamp })
     }
 
-    fn new_key(&self, row: RowRef<'_>, place: PlaceOfRow<'_>) -> Option<Value> {
+    fn new_key(&self, row: RowRef<'_>, place: RecordLocator<'_>) -> Option<Value> {
         let column = |key: &Typed| key.value_in(row, place).unwrap_or_default();
         key_value(self.keys.as_ref()?.iter().map(column).collect())
     }

@@ -57,9 +57,9 @@ impl Builder<'_> {
         if let Some(timestamp) = &sink.source.timestamp {
             let keys = sink.source.key().map(|column| &column.name);
             let mut names = columns.iter().map(|(name, _)| name).chain(keys);
-            let place = names.position(|name| *name == timestamp.name).unwrap_or(usize::MAX);
+            let index = names.position(|name| *name == timestamp.name).unwrap_or(usize::MAX);
             let format = timestamp.format.as_deref();
-            flow.steps.clock = Some(self.clock(Some(place), columns.len(), format));
+            flow.steps.clock = Some(self.clock(Some(index), columns.len(), format));
         }
         let options = Produced {
             key_serde: Some(self.key_serde(sink.source)?),

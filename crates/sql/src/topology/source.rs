@@ -157,7 +157,7 @@ pub(super) struct ToRow {
     values: usize,
     added: Vec<Added>,
     /// Index of the first key column.
-    key_place: usize,
+    first_key_index: usize,
 }
 
 /// A column that is not part of the record's value.
@@ -188,7 +188,7 @@ impl ToRow {
             })
             .collect();
         added.extend([Added::Time, Added::Partition, Added::Offset]);
-        let key_place = values + added.len();
+        let first_key_index = values + added.len();
         added.extend((0..source.key().count()).map(Added::Key));
         if source.format.window.is_some() {
             added.extend([Added::WindowStart, Added::WindowEnd]);
@@ -198,7 +198,7 @@ impl ToRow {
                 *column = Added::Unused;
             }
         }
-        Self { values, added, key_place }
+        Self { values, added, first_key_index }
     }
 
     /// Omits trailing unused columns.
@@ -209,9 +209,9 @@ impl ToRow {
 
     /// Returns the index of the first key column if only key and value columns are used, in which
     /// case the full row need not be built.
-    pub fn key_alone(&self) -> Option<usize> {
+    pub fn key_only_index(&self) -> Option<usize> {
         let is_key = |added: &Added| matches!(added, Added::Unused | Added::Key(_));
-        self.added.iter().all(is_key).then_some(self.key_place)
+        self.added.iter().all(is_key).then_some(self.first_key_index)
     }
 
     /// Extends a record's value to a full row.

@@ -24,7 +24,7 @@ use crate::stored::{self, exact_len, read_row, read_value, value_len};
 const FORMAT: u8 = 1;
 
 /// Type tag for a varint. All tags in [`crate::stored`] are lower.
-const WHOLE: u8 = 64;
+const VARINT_TAG: u8 = 64;
 
 /// Serde for aggregate states.
 pub(super) struct StateSerde {
@@ -87,8 +87,8 @@ fn write(states: &[Datum], bytes: &mut impl BufMut) {
     for state in states {
         match state {
             Datum::Bigint(number) => {
-                bytes.put_u8(WHOLE);
-                write_whole(*number, bytes);
+                bytes.put_u8(VARINT_TAG);
+                write_varint(*number, bytes);
             }
             state => stored::write(state, bytes),
         }
@@ -96,15 +96,15 @@ fn write(states: &[Datum], bytes: &mut impl BufMut) {
 }
 
 fn read_state(bytes: &mut &[u8]) -> Option<Datum> {
-    if bytes[0] != WHOLE {
+    if bytes[0] != VARINT_TAG {
         return read_value(bytes);
     }
     bytes.advance(1);
-    read_whole(bytes).map(Datum::Bigint)
+    read_varint(bytes).map(Datum::Bigint)
 }
 
 /// Applies zigzag encoding, which moves the sign to the lowest bit.
-fn folded(number: i64) -> u64 {
+fn zigzag(number: i64) -> u64 {
     (number.cast_unsigned() << 1) ^ (number >> 63).cast_unsigned()
 }
 
@@ -112,7 +112,7 @@ fn folded(number: i64) -> u64 {
 fn state_len(state: &Datum) -> usize {
     match state {
         Datum::Bigint(number) => {
-            let bits = u64::BITS - folded(*number).leading_zeros();
+            let bits = u64::BITS - zigzag(*number).leading_zeros();
             1 + bits.div_ceil(7).max(1) as usize
         }
         state => value_len(state),
@@ -120,8 +120,8 @@ fn state_len(state: &Datum) -> usize {
 }
 
 /// Writes a zigzag varint.
-fn write_whole(number: i64, bytes: &mut impl BufMut) {
-    let mut rest = folded(number);
+fn write_varint(number: i64, bytes: &mut impl BufMut) {
+    let mut rest = zigzag(number);
     while rest > 0x7F {
         bytes.put_u8(rest as u8 | 0x80);
         rest >>= 7;
@@ -129,7 +129,7 @@ fn write_whole(number: i64, bytes: &mut impl BufMut) {
     bytes.put_u8(rest as u8);
 }
 
-fn read_whole(bytes: &mut &[u8]) -> Option<i64> {
+fn read_varint(bytes: &mut &[u8]) -> Option<i64> {
     let mut number = 0;
     for shift in (0..u64::BITS).step_by(7) {
         let byte = bytes.try_get_u8().ok()?;
@@ -150,7 +150,7 @@ mod tests {
     const SERDE: StateSerde = StateSerde { key_columns: 2 };
 
     #[test]
-    fn states_survive_their_bytes() {
+    fn states_round_trip() {
         let numbers = [0, 1, -1, 63, 64, -65, i64::MAX, i64::MIN].map(Datum::Bigint);
         let others = [Datum::Null, Datum::text("a"), Datum::array([Datum::Bigint(7)])];
         let states: Row = numbers.into_iter().chain(others).collect();
@@ -160,8 +160,10 @@ mod tests {
         assert_eq!(RowValue::of(Some(&read)), Some(&states[..]));
         assert_eq!(bytes.len(), 1 + states.iter().map(state_len).sum::<usize>());
         let small = SERDE.serialize("", &value(&vec![Datum::Bigint(30)])).expect("bytes");
-        assert_eq!(small[..], [FORMAT, WHOLE, 60]);
-        for wrong in [&[][..], &[2], &[FORMAT, WHOLE], &[FORMAT, WHOLE, 0x80], &[FORMAT, 7, 0]] {
+        assert_eq!(small[..], [FORMAT, VARINT_TAG, 60]);
+        for wrong in
+            [&[][..], &[2], &[FORMAT, VARINT_TAG], &[FORMAT, VARINT_TAG, 0x80], &[FORMAT, 7, 0]]
+        {
             assert!(SERDE.deserialize("", &Bytes::copy_from_slice(wrong)).is_err(), "{wrong:?}");
         }
     }

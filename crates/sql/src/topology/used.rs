@@ -30,8 +30,8 @@ impl Used {
         self.0.iter().copied()
     }
 
-    pub fn contains(&self, place: usize) -> bool {
-        self.0.contains(&place)
+    pub fn contains(&self, index: usize) -> bool {
+        self.0.contains(&index)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -41,7 +41,7 @@ impl Used {
     /// Splits a joined row's columns into its two sides. The left side has `width` columns.
     pub fn split(&self, width: usize) -> (Self, Self) {
         let (left, right): (BTreeSet<_>, BTreeSet<_>) =
-            self.places().partition(|place| *place < width);
-        (Self(left), Self(right.into_iter().map(|place| place - width).collect()))
+            self.places().partition(|index| *index < width);
+        (Self(left), Self(right.into_iter().map(|index| index - width).collect()))
     }
 }

@@ -22,7 +22,7 @@ fn wait_for_rows(sql: &Sql<'_>, source: &str, wanted: usize) {
         if answer.matches(r#""columns""#).count() == wanted {
             return;
         }
-        assert!(start.elapsed() < PATIENCE, "{source}: {answer} instead of {wanted} rows");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "{source}: {answer} instead of {wanted} rows");
         std::thread::park_timeout(PAUSE);
     }
 }
@@ -80,7 +80,7 @@ fn joins_that_miss_matches_are_flagged_with_statements_that_repair_them() {
     let start = Instant::now();
     let flagged = || sql.queries().into_iter().filter_map(|(_, cause)| cause);
     while flagged().filter(|cause| cause.contains("misses matches")).count() < 3 {
-        assert!(start.elapsed() < PATIENCE, "{:?}", sql.queries());
+        assert!(start.elapsed() < WAIT_TIMEOUT, "{:?}", sql.queries());
         std::thread::park_timeout(PAUSE);
     }
     assert_eq!(sql.run("SHOW QUERIES;").to_string().matches(r#""state":"ERROR""#).count(), 3);

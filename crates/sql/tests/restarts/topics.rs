@@ -50,13 +50,13 @@ fn latest<'c>(cluster: &'c Cluster, service: &str) -> Sql<'c> {
 fn wait_until(is_so: impl Fn() -> bool, what: &str) {
     let start = Instant::now();
     while !is_so() {
-        assert!(start.elapsed() < PATIENCE, "{what}");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "{what}");
         std::thread::park_timeout(PAUSE);
     }
 }
 
 #[test]
-fn queries_read_all_of_a_topic_that_is_there_again_and_of_new_partitions() {
+fn recreated_topics_and_new_partitions_are_read_in_full() {
     const COUNT: &str = "SELECT n FROM c WHERE x = 1;";
     let cluster = Cluster::start();
     let mut sql = latest(&cluster, "renewed_");
@@ -101,7 +101,7 @@ fn queries_read_all_of_a_topic_that_is_there_again_and_of_new_partitions() {
 }
 
 #[test]
-fn paused_queries_stand_still_after_a_restart_and_show_their_tables() {
+fn paused_queries_stay_paused_and_queryable_after_a_restart() {
     let cluster = Cluster::start();
     let mut sql = Sql::new(&cluster, cluster.config("paused_", "http://127.0.0.1:9", "paused"));
     sql.run(
@@ -150,7 +150,7 @@ fn break_files(folder: &Path) -> usize {
 }
 
 #[test]
-fn the_topic_of_the_statements_keeps_them_whatever_has_created_it() {
+fn existing_command_topic_gets_unlimited_retention() {
     let cluster = Cluster::start();
     let name = command_topic("kept_");
     let configs = [("retention.ms", "3600000"), ("cleanup.policy", "compact,delete")];

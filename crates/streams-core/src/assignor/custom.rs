@@ -73,8 +73,8 @@ pub(super) fn assign(
     let processes = states.iter().zip(&*clients).map(process).collect();
     let mut active = BTreeSet::new();
     for chosen in assignor.assign(&ApplicationState { tasks, processes })? {
-        let place = states.iter().position(|state| state.process_id == chosen.process_id);
-        let Some(place) = place else {
+        let index = states.iter().position(|state| state.process_id == chosen.process_id);
+        let Some(index) = index else {
             return Err(refused(format!("there is no process {}", chosen.process_id)));
         };
         for task in chosen.active_tasks.iter().chain(&chosen.standby_tasks) {
@@ -90,8 +90,8 @@ pub(super) fn assign(
         {
             return Err(refused(format!("task {task} is stateless and cannot have a standby")));
         }
-        clients[place].active.extend(chosen.active_tasks);
-        clients[place].standby.extend(chosen.standby_tasks);
+        clients[index].active.extend(chosen.active_tasks);
+        clients[index].standby.extend(chosen.standby_tasks);
     }
     match tasks.tasks.keys().find(|task| !active.contains(task)) {
         Some(task) => Err(refused(format!("task {task} is not assigned to any process"))),

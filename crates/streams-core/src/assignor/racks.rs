@@ -160,9 +160,9 @@ impl<'a> Racks<'a> {
             groups: &vec![0; tasks.len()],
             capacities: &capacities,
             group_capacity: &|client, _| capacities[client],
-            cost: &|task, place| {
+            cost: &|task, side| {
                 let task = tasks[task];
-                let client = pair[place];
+                let client = pair[side];
                 let moves = !clients[client].standby.contains(&task);
                 let cost = self.cost(task, Role::Standby, (client, traffic));
                 cost + i64::from(moves) * move_cost
@@ -170,9 +170,9 @@ impl<'a> Racks<'a> {
         };
         let Some(found) = problem.solve() else { return false };
         let mut has_moved = false;
-        for (task, place) in tasks.into_iter().zip(found) {
-            if clients[pair[place]].standby.insert(task) {
-                clients[pair[1 - place]].standby.remove(&task);
+        for (task, side) in tasks.into_iter().zip(found) {
+            if clients[pair[side]].standby.insert(task) {
+                clients[pair[1 - side]].standby.remove(&task);
                 has_moved = true;
             }
         }

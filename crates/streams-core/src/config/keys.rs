@@ -109,7 +109,7 @@ pub const KEYS: &[Key] = &[
     Key::new("rack.aware.assignment.strategy", Text, "Strategy for reducing cross-rack traffic.")
         .or("none").rule(OneOf(&["none", "min_traffic", "balance_subtopology"])),
     Key::new("rack.aware.assignment.tags", List, "Client tags across which standby replicas are spread.")
-        .or("").rule(Own(few)),
+        .or("").rule(Own(check_tag_count)),
     Key::new("rack.aware.assignment.traffic_cost", Int, "Cost of traffic between racks."),
     Key::new("repartition.purge.interval.ms", Long, "Interval at which processed records are purged from repartition topics.")
         .or("30000").rule(AtLeast(0)),
@@ -195,7 +195,7 @@ fn address(_: &str, value: &Value) -> std::result::Result<(), String> {
     }
 }
 
-fn few(_: &str, value: &Value) -> std::result::Result<(), String> {
+fn check_tag_count(_: &str, value: &Value) -> std::result::Result<(), String> {
     match value {
         Value::List(tags) if tags.len() > TAGS_MAX => {
             Err(format!("exceeds maximum list size of [{TAGS_MAX}]."))

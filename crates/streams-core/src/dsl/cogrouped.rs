@@ -11,7 +11,7 @@ use super::windowed::{AnyWindows, merger_of};
 use super::{Materialized, PlanRef};
 use crate::error::Result;
 use crate::functions::{Combiner, Initializer};
-use crate::operators::{Aggregate, Fold, PassOn, TableStore, supply};
+use crate::operators::{Aggregate, Fold, PassThrough, TableStore, supply};
 use crate::plan::{AggregateStore, GraphNode, NodeId, Step, Switch, TableOrigin};
 use crate::serde::SerdeRef;
 use crate::topology::OperatorSupplier;
@@ -125,7 +125,8 @@ impl CogroupedStream {
             switches.push(sends_old);
         }
         let name = plan.suffixed_or(cogroup.name, "-cogroup-merge", "COGROUPKSTREAM-MERGE-")?;
-        let step = Step::Processor { supplier: supply(|| PassOn), stores: Vec::new(), own: None };
+        let step =
+            Step::Processor { supplier: supply(|| PassThrough), stores: Vec::new(), own: None };
         let node = plan.add(&nodes, GraphNode::new(&name, step));
         drop(plan);
         let store = stored.name.clone();

@@ -75,11 +75,11 @@ impl Stream {
             buffer: held.as_ref().map(StoreRef::new),
         });
         let step = match options.grace_period {
-            Some(grace) => Step::PatientJoin { supplier, stores, buffer, grace },
+            Some(grace) => Step::BufferedJoin { supplier, stores, buffer, grace },
             None => Step::Processor { supplier, stores, own: None },
         };
         let mut node = GraphNode::new(&name, step);
-        node.takes_null_keys = is_left;
+        node.accepts_null_keys = is_left;
         let node = plan.add(&[stream.node], node);
         drop(plan);
         let key = options.key_serde.or_else(|| stream.key.clone());
@@ -127,7 +127,7 @@ impl Stream {
         });
         let step = Step::Processor { supplier, stores: Vec::new(), own: None };
         let mut node = GraphNode::new(&name, step);
-        node.takes_null_keys = is_left;
+        node.accepts_null_keys = is_left;
         let node = plan.add(&[self.node], node);
         let mut joined = self.after(name, node);
         joined.value = None;

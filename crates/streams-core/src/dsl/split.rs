@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use super::stream::Stream;
 use crate::error::Result;
 use crate::functions::Predicate;
-use crate::operators::{Branch, PassOn, supply};
+use crate::operators::{Branch, PassThrough, supply};
 use crate::plan::{GraphNode, NodeId, Step};
 
 /// The predicate and name of each branch, and the name of the default branch.
@@ -62,7 +62,8 @@ impl BranchedStream {
             None => format!("{}{number}", self.name),
         };
         plan.new_name(&name);
-        let step = Step::Processor { supplier: supply(|| PassOn), stores: Vec::new(), own: None };
+        let step =
+            Step::Processor { supplier: supply(|| PassThrough), stores: Vec::new(), own: None };
         let node = plan.add(&[self.node], GraphNode::new(&name, step));
         Ok(self.source.after(name, node))
     }

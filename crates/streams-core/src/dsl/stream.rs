@@ -11,7 +11,9 @@ use super::table::{Table, TableParts};
 use super::{Grouped, Materialized, PlanRef, Produced, Repartitioned, TopicChoice};
 use crate::error::Result;
 use crate::functions::{Action, FlatMapper, FlatValueMapper, Mapper, PairMapper, Predicate};
-use crate::operators::{DoFor, Filter, FlatMap, FlatMapValues, Map, MapValues, PassOn, supply};
+use crate::operators::{
+    Filter, FlatMap, FlatMapValues, ForEach, Map, MapValues, PassThrough, supply,
+};
 use crate::plan::{GraphNode, NodeId, ROOT, SourceTable, Step, TableOrigin};
 use crate::serde::{SerdeChoice, SerdeRef};
 use crate::store::StoreBuilder;
@@ -170,19 +172,19 @@ impl Stream {
 
     /// Calls `action` on each record and forwards the record unchanged.
     pub fn peek(&self, action: Action, name: Option<&str>) -> Result<Self> {
-        let supplier = supply(move || DoFor { action: action.clone(), passes_on: true });
+        let supplier = supply(move || ForEach { action: action.clone(), passes_on: true });
         self.step((name, "KSTREAM-PEEK-"), supplier, |_| {})
     }
 
     /// Calls `action` on each record. This is a terminal operation.
     pub fn for_each(&self, action: Action, name: Option<&str>) -> Result<()> {
-        let supplier = supply(move || DoFor { action: action.clone(), passes_on: false });
+        let supplier = supply(move || ForEach { action: action.clone(), passes_on: false });
         self.step((name, "KSTREAM-FOREACH-"), supplier, |_| {}).map(|_| ())
     }
 
     /// Calls `action` to print each record. This is a terminal operation.
     pub fn print(&self, action: Action, name: Option<&str>) -> Result<()> {
-        let supplier = supply(move || DoFor { action: action.clone(), passes_on: false });
+        let supplier = supply(move || ForEach { action: action.clone(), passes_on: false });
         self.step((name, "KSTREAM-PRINTER-"), supplier, |_| {}).map(|_| ())
     }
 
@@ -190,7 +192,8 @@ impl Stream {
     pub fn merge(&self, other: &Self, name: Option<&str>) -> Result<Self> {
         let mut plan = self.plan.get();
         let name = plan.name_or(name, "KSTREAM-MERGE-")?;
-        let step = Step::Processor { supplier: supply(|| PassOn), stores: Vec::new(), own: None };
+        let step =
+            Step::Processor { supplier: supply(|| PassThrough), stores: Vec::new(), own: None };
         let mut node = GraphNode::new(&name, step);
         node.is_merge = true;
         let node = plan.add(&[self.node, other.node], node);

@@ -7,7 +7,8 @@ use super::stream::Stream;
 use crate::error::{Error, Result};
 use crate::functions::Combiner;
 use crate::operators::{
-    JoinKind, JoinSide, JoinWindow, OuterStore, PassOn, SelfJoin, SharedTime, StreamJoin, supply,
+    JoinKind, JoinSide, JoinWindow, OuterStore, PassThrough, SelfJoin, SharedTime, StreamJoin,
+    supply,
 };
 use crate::plan::{GraphNode, JoinedStreams, Plan, Step};
 use crate::serde::{LateSerde, SerdeChoice, SerdeRef};
@@ -92,14 +93,14 @@ impl Stream {
         let joined = JoinedStreams {
             windows: names.windows,
             sides: [(names.sides[0].clone(), left), (names.sides[1].clone(), right)],
-            merge: supply(|| PassOn),
+            merge: supply(|| PassThrough),
             self_join: join.self_join(&stores[0]),
             stores,
             outer,
             is_self_join: false,
         };
         let mut node = GraphNode::new(&names.merge, Step::StreamJoin(Box::new(joined)));
-        node.takes_null_keys = kind != JoinKind::Inner;
+        node.accepts_null_keys = kind != JoinKind::Inner;
         let node = plan.add(&[this.node, other.node], node);
         drop(plan);
         Ok(Self::new(&self.plan, names.merge, (key, None), sources, node))

@@ -24,7 +24,7 @@ pub(crate) use reaggregate::{Reaggregate, Refold, Regroup};
 pub(crate) use session::SessionAggregate;
 pub(crate) use sliding::SlidingAggregate;
 pub(crate) use stateless::{
-    DoFor, Filter, FlatMap, FlatMapValues, Map, MapValues, PassOn, ToStream,
+    Filter, FlatMap, FlatMapValues, ForEach, Map, MapValues, PassThrough, ToStream,
 };
 pub(crate) use stream_join::{JoinSide, JoinWindow, OuterStore, SelfJoin, SharedTime, StreamJoin};
 pub(crate) use suppress::Suppress;

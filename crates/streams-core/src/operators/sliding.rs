@@ -255,7 +255,7 @@ impl SlidingAggregate {
 
     /// Emits results that storing the record would expire, regardless of the emit interval. As in
     /// Kafka Streams, windows closed by the record itself may still expire without being emitted.
-    fn emit_hidden(
+    fn emit_expiring(
         &self,
         context: &mut ProcessorContext<'_>,
         record: &Record,
@@ -281,7 +281,7 @@ impl Operator for SlidingAggregate {
         };
         let before = self.observed.get();
         let close = self.observed.advance(record.timestamp) - self.windows.grace;
-        self.emit_hidden(context, &record, (before, close))?;
+        self.emit_expiring(context, &record, (before, close))?;
         if record.timestamp + self.windows.difference < close {
             return drop_record(context);
         }

@@ -66,12 +66,12 @@ impl Operator for FlatMapValues {
 }
 
 /// Calls an action on each record and optionally forwards the record.
-pub(crate) struct DoFor {
+pub(crate) struct ForEach {
     pub action: Action,
     pub passes_on: bool,
 }
 
-impl Operator for DoFor {
+impl Operator for ForEach {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         (self.action)(record.key.as_ref(), record.value.as_ref())?;
         if self.passes_on { context.forward(record) } else { Ok(()) }
@@ -79,9 +79,9 @@ impl Operator for DoFor {
 }
 
 /// Forwards every record unchanged.
-pub(crate) struct PassOn;
+pub(crate) struct PassThrough;
 
-impl Operator for PassOn {
+impl Operator for PassThrough {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         context.forward(record)
     }

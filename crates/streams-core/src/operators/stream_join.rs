@@ -35,7 +35,7 @@ pub(crate) struct SharedTime {
     stream_time: Moment,
     /// Timestamp of the oldest unmatched record.
     oldest: Moment,
-    next_look: Moment,
+    next_check: Moment,
 }
 
 impl Default for SharedTime {
@@ -43,7 +43,7 @@ impl Default for SharedTime {
         Self {
             stream_time: Moment::new(-1),
             oldest: Moment::new(i64::MAX),
-            next_look: Moment::new(0),
+            next_check: Moment::new(0),
         }
     }
 }
@@ -122,7 +122,7 @@ impl StreamJoin {
         self.time.get_or_init(Arc::default)
     }
 
-    fn forward_alone(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
+    fn forward_with_null(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let key = record.key.as_ref();
         let value = record.value.as_ref();
         let joined = self.side.join(&self.joiner, key, value, None)?;
@@ -141,10 +141,10 @@ impl StreamJoin {
         let now = context.current_system_time_ms();
         let reach = self.side.reach().1;
         let oldest = self.time().oldest.get();
-        if oldest.wrapping_add(reach + grace) >= stream_time || now < self.time().next_look.get() {
+        if oldest.wrapping_add(reach + grace) >= stream_time || now < self.time().next_check.get() {
             return Ok(());
         }
-        self.time().next_look.set(now + context.state.settings.emit_interval);
+        self.time().next_check.set(now + context.state.settings.emit_interval);
         self.time().oldest.set(i64::MAX);
         let store = outer.store.id(context)?;
         let mut is_open = [false; 2];
@@ -192,7 +192,7 @@ impl StreamJoin {
     ) -> Result<()> {
         if let (Some(outer), Some(key)) = (&self.outer, &record.key) {
             let store = outer.store.id(context)?;
-            let place = context.outer_place(store, (time, self.side.opposite()), key)?;
+            let place = context.outer_key(store, (time, self.side.opposite()), key)?;
             context.outer_remove(store, &place)?;
         }
         let key = record.key.as_ref();
@@ -215,7 +215,7 @@ impl Operator for StreamJoin {
         let stream_time = self.time().stream_time.advance(time);
         let (Some(key), Some(value)) = (&record.key, &record.value) else {
             if self.side.is_outer && record.value.is_some() {
-                return self.forward_alone(context, record);
+                return self.forward_with_null(context, record);
             }
             return drop_record(context);
         };
@@ -227,21 +227,21 @@ impl Operator for StreamJoin {
         let to = (time + after).max(0);
         let other = self.other.id(context)?;
         let partners = context.windows(other).fetch_range(key, from, to)?;
-        let is_alone = partners.is_empty();
+        let is_unmatched = partners.is_empty();
         for (time, row) in partners {
             self.forward_joined(context, &record, (time, row.value))?;
         }
-        if !is_alone || !self.side.is_outer {
+        if !is_unmatched || !self.side.is_outer {
             return Ok(());
         }
         match &self.outer {
             Some(outer) if to >= stream_time => {
                 self.time().oldest.set(self.time().oldest.get().min(time));
                 let store = outer.store.id(context)?;
-                let place = context.outer_place(store, (time, self.side.side), key)?;
+                let place = context.outer_key(store, (time, self.side.side), key)?;
                 context.outer_add(store, &place, value, &outer.serdes[self.side.side as usize])
             }
-            _ => self.forward_alone(context, record),
+            _ => self.forward_with_null(context, record),
         }
     }
 }
@@ -256,7 +256,7 @@ pub(crate) struct SelfJoin {
 
 impl SelfJoin {
     /// Returns the stored records of `key` with timestamps in `from..=to`.
-    fn partners(
+    fn matching_records(
         &self,
         context: &mut ProcessorContext<'_>,
         key: &Value,
@@ -287,10 +287,10 @@ impl Operator for SelfJoin {
         } else {
             None
         };
-        for (at, other) in self.partners(context, key, time - before, time + after)? {
+        for (at, other) in self.matching_records(context, key, time - before, time + after)? {
             context.forward(joined(value, &other, at.max(time))?)?;
         }
-        for (at, other) in self.partners(context, key, time - after, time + before)? {
+        for (at, other) in self.matching_records(context, key, time - after, time + before)? {
             if at > time
                 && let Some(own) = own.take()
             {

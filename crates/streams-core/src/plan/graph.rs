@@ -21,7 +21,7 @@ pub(crate) struct GraphNode {
     pub is_merge: bool,
     pub is_suppress: bool,
     /// True for a join that accepts records with a null key.
-    pub takes_null_keys: bool,
+    pub accepts_null_keys: bool,
     /// Whether the output is versioned. `None` inherits from the parents.
     pub is_versioned: Option<bool>,
     /// The grace period of a windowed aggregation, in milliseconds.
@@ -43,7 +43,7 @@ impl GraphNode {
             changes_value: false,
             is_merge: false,
             is_suppress: false,
-            takes_null_keys: false,
+            accepts_null_keys: false,
             is_versioned: None,
             grace: None,
             history_switches: Vec::new(),

@@ -149,7 +149,7 @@ impl Plan {
         }
         for child in &self.node(id).children {
             self.find_null_key_joins(*child, seen, taken);
-            if self.node(*child).takes_null_keys || taken.contains(child) {
+            if self.node(*child).accepts_null_keys || taken.contains(child) {
                 taken.insert(id);
             }
         }

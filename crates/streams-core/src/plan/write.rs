@@ -45,7 +45,7 @@ pub(crate) enum Step {
         store: StoreSpec,
     },
     /// A stream-table join with a grace period.
-    PatientJoin {
+    BufferedJoin {
         supplier: OperatorSupplier,
         stores: Vec<String>,
         buffer: String,
@@ -167,7 +167,7 @@ impl Plan {
                 let processor = (&processor.0[..], processor.1);
                 topology.global_store(store, source, processor)?;
             }
-            Step::PatientJoin { supplier, stores, buffer, grace } => {
+            Step::BufferedJoin { supplier, stores, buffer, grace } => {
                 topology.processor(&name, supplier, &parents)?;
                 topology.connect_processor_and_state_stores(&name, &[&buffer])?;
                 connect(topology, &name, &stores)?;

@@ -8,8 +8,8 @@ use super::{Serde, SerdeRef};
 use crate::error::{Error, ErrorKind, Result};
 use crate::value::{Change, Value};
 
-const OLD_ALONE: u8 = 0;
-const NEW_ALONE: u8 = 1;
+const OLD_ONLY: u8 = 0;
+const NEW_ONLY: u8 = 1;
 const BOTH: u8 = 2;
 
 struct ChangeSerde(SerdeRef);
@@ -36,11 +36,11 @@ impl Serde for ChangeSerde {
             }
             (Some(new), None) => {
                 bytes.put_slice(&new);
-                bytes.put_u8(NEW_ALONE);
+                bytes.put_u8(NEW_ONLY);
             }
             (None, Some(old)) => {
                 bytes.put_slice(&old);
-                bytes.put_u8(OLD_ALONE);
+                bytes.put_u8(OLD_ONLY);
             }
             (None, None) => {
                 return Err(Error::streams(
@@ -57,8 +57,8 @@ impl Serde for ChangeSerde {
         let rest = bytes.slice(..rest.len());
         let read = |bytes: Bytes| self.0.deserialize(topic, &bytes).map(Some);
         let (new, old) = match *kind {
-            OLD_ALONE => (None, read(rest)?),
-            NEW_ALONE => (read(rest)?, None),
+            OLD_ONLY => (None, read(rest)?),
+            NEW_ONLY => (read(rest)?, None),
             BOTH => {
                 let (length, at) = get_varint(&rest).ok_or_else(wrong)?;
                 let end =

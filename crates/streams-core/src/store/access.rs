@@ -24,7 +24,7 @@ impl ProcessorContext<'_> {
 
     /// Takes the empty scratch buffer for a serialized key. The caller returns it to `state.place`
     /// for reuse.
-    pub(super) fn take_place(&mut self) -> BytesMut {
+    pub(super) fn take_key_buffer(&mut self) -> BytesMut {
         let mut place = std::mem::take(&mut self.state.place);
         place.clear();
         place

@@ -127,13 +127,13 @@ impl ProcessorContext<'_> {
         let is_logged = slot.changelog.is_some();
         let buffer = &mut slot.buffer;
         let time = *buffer.times.entry(key.clone()).or_insert(time);
-        let place = (time, key.clone());
-        let last = buffer.updates.remove(&place);
+        let buffer_key = (time, key.clone());
+        let last = buffer.updates.remove(&buffer_key);
         buffer.size -= last.as_ref().map_or(0, |last| last.size(&key));
         let prior = last.map_or_else(|| old.clone(), |last| last.prior);
         let update = Update { prior, old, new, context };
         buffer.size += update.size(&key);
-        buffer.updates.insert(place, update);
+        buffer.updates.insert(buffer_key, update);
         if is_logged {
             buffer.changed(key);
         }

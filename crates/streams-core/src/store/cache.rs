@@ -22,12 +22,12 @@ use crate::value::Value;
 /// Per-entry overhead in bytes that Kafka charges for list pointers.
 const LINKS: usize = 24;
 /// Sentinel index that marks the end of a list.
-const NOWHERE: usize = usize::MAX;
+const NIL: usize = usize::MAX;
 /// The probation segment gets `1 / PROBATION_PART` of a full cache. A smaller segment would evict
 /// dirty entries more often, and each such eviction flushes all dirty entries.
 const PROBATION_PART: usize = 8;
 
-/// Number of slots per set in `Departed`.
+/// Number of slots per set in `EvictionHistory`.
 const SET: usize = 8;
 
 /// Recently read or written rows. A written row is dirty until it is flushed.
@@ -53,7 +53,7 @@ pub(crate) struct Cache {
     clock: u64,
     /// The most recently used entry. Reading a row and writing it back counts as one access.
     latest: Option<usize>,
-    departed: Departed,
+    departed: EvictionHistory,
 }
 
 #[derive(Default)]
@@ -80,7 +80,7 @@ struct Link {
 
 impl Default for Link {
     fn default() -> Self {
-        Self { before: NOWHERE, after: NOWHERE }
+        Self { before: NIL, after: NIL }
     }
 }
 
@@ -93,7 +93,7 @@ struct List {
 
 impl Default for List {
     fn default() -> Self {
-        Self { first: NOWHERE, last: NOWHERE }
+        Self { first: NIL, last: NIL }
     }
 }
 
@@ -104,7 +104,7 @@ const DIRTY: usize = 1;
 impl List {
     /// Adds an entry at the end.
     fn push(&mut self, entries: &mut [Entry], list: usize, place: usize) {
-        entries[place].links[list] = Link { before: self.last, after: NOWHERE };
+        entries[place].links[list] = Link { before: self.last, after: NIL };
         match entries.get_mut(self.last) {
             Some(last) => last.links[list].after = place,
             None => self.first = place,
@@ -129,9 +129,9 @@ impl List {
 /// settled immediately. The table is set-associative: each set is the size of a CPU cache line and
 /// replaces its oldest slot first.
 #[derive(Default)]
-struct Departed(Vec<[(u32, u32); SET]>);
+struct EvictionHistory(Vec<[(u32, u32); SET]>);
 
-impl Departed {
+impl EvictionHistory {
     /// Returns the set index and fingerprint for a hash.
     fn place(&self, hash: u64) -> (usize, u32) {
         (hash as usize & (self.0.len() - 1), (hash >> 32) as u32)
@@ -144,12 +144,12 @@ impl Departed {
         if self.0.len() < sets {
             self.0 = vec![[(0, 0); SET]; sets];
         }
-        let (set, mark) = self.place(entry.hash);
+        let (set, fingerprint) = self.place(entry.hash);
         let set = &mut self.0[set];
         let age = |(_, used): &(u32, u32)| (clock as u32).wrapping_sub(*used);
-        let known = set.iter().position(|(known, _)| *known == mark);
+        let known = set.iter().position(|(known, _)| *known == fingerprint);
         let eldest = (0..SET).max_by_key(|place| age(&set[*place]));
-        set[known.or(eldest).unwrap_or_default()] = (mark, entry.used as u32);
+        set[known.or(eldest).unwrap_or_default()] = (fingerprint, entry.used as u32);
     }
 
     /// Returns the number of accesses since an evicted key was last used, or `None` if it is not
@@ -158,8 +158,8 @@ impl Departed {
         if self.0.is_empty() {
             return None;
         }
-        let (set, mark) = self.place(hash);
-        let (_, used) = self.0[set].iter().find(|(known, _)| *known == mark)?;
+        let (set, fingerprint) = self.place(hash);
+        let (_, used) = self.0[set].iter().find(|(known, _)| *known == fingerprint)?;
         Some(u64::from((clock as u32).wrapping_sub(*used)))
     }
 }
@@ -267,14 +267,14 @@ impl Cache {
         let eldest = self.entries.get(self.settled.first);
         let is_younger = eldest.is_some_and(|eldest| age < self.clock - eldest.used);
         if !is_younger && self.is_settled_full() {
-            self.try_out(place);
+            self.put_on_probation(place);
             return;
         }
         self.settle(place);
         while self.settled.first != place && self.is_settled_full() {
             let eldest = self.settled.first;
             self.leave(eldest);
-            self.try_out(eldest);
+            self.put_on_probation(eldest);
         }
     }
 
@@ -290,7 +290,7 @@ impl Cache {
     }
 
     /// Puts an entry on probation.
-    fn try_out(&mut self, place: usize) {
+    fn put_on_probation(&mut self, place: usize) {
         self.entries[place].is_settled = false;
         self.probation.push(&mut self.entries, USE, place);
     }
@@ -337,7 +337,7 @@ impl Cache {
     /// Returns the dirty rows in write order and marks them clean. They remain cached.
     pub fn take_dirty(&mut self) -> Vec<Dirty> {
         let mut rows = Vec::new();
-        while self.dirty.first != NOWHERE {
+        while self.dirty.first != NIL {
             let place = self.dirty.first;
             let write = self.clean(place);
             let Entry { key, value, .. } = &self.entries[place];
@@ -351,8 +351,8 @@ impl Cache {
     fn next(&self) -> usize {
         let first = self.probation.first;
         let eldest = self.settled.first;
-        let is_candidate = first != NOWHERE && self.latest != Some(first);
-        if is_candidate || eldest == NOWHERE { first } else { eldest }
+        let is_candidate = first != NIL && self.latest != Some(first);
+        if is_candidate || eldest == NIL { first } else { eldest }
     }
 
     /// Returns true if the next entry to evict is dirty. The caller then flushes before evicting,

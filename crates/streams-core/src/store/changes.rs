@@ -29,33 +29,33 @@ impl Changes {
 
     /// Returns the buffered change of a key, if any. An inner `None` is a deletion.
     pub fn get(&self, key: &[u8]) -> Option<&Option<Bytes>> {
-        let is_same = |place: &usize| self.rows[*place].0[..] == *key;
-        let place = self.places.find(self.hasher.hash_one(key), is_same)?;
-        Some(&self.rows[*place].1)
+        let is_same = |index: &usize| self.rows[*index].0[..] == *key;
+        let index = self.places.find(self.hasher.hash_one(key), is_same)?;
+        Some(&self.rows[*index].1)
     }
 
     /// Buffers a write or deletion. Returns the change that it replaces.
     pub fn set(&mut self, key: &Bytes, value: Option<Bytes>) -> Option<Option<Bytes>> {
         let hash = self.hasher.hash_one(&key[..]);
-        let is_same = |place: &usize| self.rows[*place].0 == *key;
-        if let Some(place) = self.places.find(hash, is_same) {
-            return Some(std::mem::replace(&mut self.rows[*place].1, value));
+        let is_same = |index: &usize| self.rows[*index].0 == *key;
+        if let Some(index) = self.places.find(hash, is_same) {
+            return Some(std::mem::replace(&mut self.rows[*index].1, value));
         }
-        let place = self.rows.len();
+        let index = self.rows.len();
         let hasher = &self.hasher;
         if let Some(ordered) = self.ordered.get_mut() {
-            ordered.insert(key.clone(), place);
+            ordered.insert(key.clone(), index);
         }
         self.rows.push((key.clone(), value));
-        self.places.insert_unique(hash, place, |place| hasher.hash_one(&self.rows[*place].0[..]));
+        self.places.insert_unique(hash, index, |index| hasher.hash_one(&self.rows[*index].0[..]));
         None
     }
 
     /// Returns the changes in a range, in key order.
     pub fn range(&self, bounds: Bounds) -> impl Iterator<Item = (&Bytes, Option<Bytes>)> {
-        let by_key = || (0..).zip(&self.rows).map(|(place, (key, _))| (key.clone(), place));
+        let by_key = || (0..).zip(&self.rows).map(|(index, (key, _))| (key.clone(), index));
         let rows = self.ordered.get_or_init(|| by_key().collect()).range(bounds);
-        rows.map(|(key, place)| (key, self.rows[*place].1.clone()))
+        rows.map(|(key, index)| (key, self.rows[*index].1.clone()))
     }
 
     /// Returns the key at index `number`, modulo the number of changes.

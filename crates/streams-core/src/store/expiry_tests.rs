@@ -78,7 +78,7 @@ fn versions_of_keys_without_new_ones_leave_the_disk() {
 }
 
 #[test]
-fn a_look_for_expired_versions_keeps_those_that_can_be_asked_for() {
+fn expiry_sweep_keeps_queryable_versions() {
     let supplier = Stores::persistent_versioned_key_value_store("v", 100).expect("valid");
     let disk = Disk::default();
     let mut slot = open(&supplier, &disk);

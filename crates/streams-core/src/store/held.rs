@@ -19,10 +19,10 @@ pub(crate) struct HeldRecord {
 
 /// Returns the store key prefix for a timestamp: Kafka's time-first marker byte, then the
 /// timestamp.
-fn place_of(timestamp: i64) -> [u8; 9] {
-    let mut place = [0; 9];
-    place[1..].copy_from_slice(&timestamp.to_be_bytes());
-    place
+fn time_prefix(timestamp: i64) -> [u8; 9] {
+    let mut store_key = [0; 9];
+    store_key[1..].copy_from_slice(&timestamp.to_be_bytes());
+    store_key
 }
 
 impl ProcessorContext<'_> {
@@ -49,12 +49,13 @@ impl ProcessorContext<'_> {
         put_nullable(&mut entry, None);
         put_nullable(&mut entry, None);
         put_nullable(&mut entry, Some(&value));
-        let place = [&place_of(record.timestamp)[..], &key[..], &number.to_be_bytes()].concat();
-        let place = Bytes::from(place);
-        slot.rows.set(&place, Some(value));
+        let store_key =
+            [&time_prefix(record.timestamp)[..], &key[..], &number.to_be_bytes()].concat();
+        let store_key = Bytes::from(store_key);
+        slot.rows.set(&store_key, Some(value));
         let held = HeldRecord { record: record.clone(), context };
-        slot.held.insert(place.clone(), held);
-        self.log(store, place, Some(entry.freeze()), None);
+        slot.held.insert(store_key.clone(), held);
+        self.log(store, store_key, Some(entry.freeze()), None);
         Ok(true)
     }
 
@@ -62,12 +63,12 @@ impl ProcessorContext<'_> {
     pub(crate) fn release(&mut self, store: usize) -> Option<(Record, RecordContext)> {
         let slot = self.slot(store);
         let Shape::Held { grace } = slot.shape else { return None };
-        let end = Bytes::copy_from_slice(&place_of((slot.rows.observed - grace + 1).max(0)));
+        let end = Bytes::copy_from_slice(&time_prefix((slot.rows.observed - grace + 1).max(0)));
         let due = slot.held.range::<Bytes, _>((Bound::Unbounded, Bound::Excluded(&end)));
-        let place = due.map(|(place, _)| place.clone()).next()?;
-        slot.rows.set(&place, None);
-        let HeldRecord { record, context } = slot.held.remove(&place)?;
-        self.log(store, place, None, None);
+        let store_key = due.map(|(store_key, _)| store_key.clone()).next()?;
+        slot.rows.set(&store_key, None);
+        let HeldRecord { record, context } = slot.held.remove(&store_key)?;
+        self.log(store, store_key, None, None);
         Some((record, context))
     }
 }

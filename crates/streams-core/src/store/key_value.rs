@@ -50,7 +50,7 @@ impl KeyValueStore<'_, '_> {
 
     /// Serializes a key into the task's scratch buffer, which the caller must return.
     fn place(&mut self, key: &Value) -> Result<BytesMut> {
-        let mut place = self.context.take_place();
+        let mut place = self.context.take_key_buffer();
         self.context.slot(self.id).write_key(key, &mut place)?;
         Ok(place)
     }

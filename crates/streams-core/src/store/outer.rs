@@ -28,7 +28,7 @@ pub(crate) struct OuterEntry {
 
 impl ProcessorContext<'_> {
     /// Encodes a store key from a timestamp, a side and a record key.
-    pub(crate) fn outer_place(
+    pub(crate) fn outer_key(
         &mut self,
         store: usize,
         (timestamp, side): (i64, Side),

@@ -79,14 +79,14 @@ impl Slot {
         Ok(())
     }
 
-    fn restore_held(&mut self, place: &Bytes, value: Option<Bytes>) -> Result<()> {
+    fn restore_held(&mut self, store_key: &Bytes, value: Option<Bytes>) -> Result<()> {
         let Some(mut bytes) = value else {
-            self.rows.set(place, None);
-            self.held.remove(place);
+            self.rows.set(store_key, None);
+            self.held.remove(store_key);
             return Ok(());
         };
         let update = Update::read(&mut bytes).ok_or_else(|| self.unreadable())?;
-        let (key, mut number) = split_end(place, 4).ok_or_else(|| self.unreadable())?;
+        let (key, mut number) = split_end(store_key, 4).ok_or_else(|| self.unreadable())?;
         if key.len() < 9 {
             return Err(self.unreadable());
         }
@@ -98,8 +98,8 @@ impl Slot {
             value.map(|value| self.value.deserialize(&self.serde_topic, value)).transpose()?;
         let headers = update.context.headers.clone();
         let record = Record { key: Some(self.key_of(&key.slice(9..))?), value, timestamp, headers };
-        self.rows.set(place, update.new);
-        self.held.insert(place.clone(), HeldRecord { record, context: update.context });
+        self.rows.set(store_key, update.new);
+        self.held.insert(store_key.clone(), HeldRecord { record, context: update.context });
         Ok(())
     }
 

@@ -45,7 +45,7 @@ pub(super) struct Swept {
 const FIRST: i64 = i64::MIN;
 
 /// Encodes the store key of a version. Versions of the same key are adjacent and sort newest first.
-fn place_of(key: &Bytes, timestamp: i64) -> Bytes {
+fn version_key(key: &Bytes, timestamp: i64) -> Bytes {
     let length = u32::try_from(key.len()).unwrap_or(u32::MAX);
     let age = i64::MAX.wrapping_sub(timestamp);
     [&length.to_be_bytes()[..], key, &age.to_be_bytes()].concat().into()
@@ -70,13 +70,14 @@ impl Rows {
         timestamp: i64,
         oldest: i64,
     ) -> Result<i64> {
-        let place = place_of(key, timestamp);
+        let place = version_key(key, timestamp);
         let value = value.map_or_else(|| vec![0], |value| [&[1], &value[..]].concat());
         self.set(&place, Some(value.into()));
         // Keep the version that is valid at `oldest`, and delete all earlier versions.
-        let old = (Bound::Included(place_of(key, oldest)), Bound::Included(place_of(key, FIRST)));
-        let needless = self.range(old).skip(1).map(|row| Ok(row?.0)).collect::<Result<Vec<_>>>()?;
-        needless.iter().for_each(|place| self.set(place, None));
+        let old =
+            (Bound::Included(version_key(key, oldest)), Bound::Included(version_key(key, FIRST)));
+        let obsolete = self.range(old).skip(1).map(|row| Ok(row?.0)).collect::<Result<Vec<_>>>()?;
+        obsolete.iter().for_each(|place| self.set(place, None));
         Ok(self.next_version(key, &place)?.unwrap_or(VALID_TO_UNDEFINED))
     }
 
@@ -91,9 +92,9 @@ impl Rows {
             None => (self.some_changed_key().cloned(), false),
         };
         let Some(mut last) = from else { return Ok(()) };
-        let mut needless = Vec::new();
+        let mut obsolete = Vec::new();
         // A tombstone hides older versions, so it can only be deleted once they are gone.
-        let mut mark = None;
+        let mut tombstone = None;
         let rows = self.range((Bound::Excluded(last.clone()), Bound::Unbounded));
         let mut rows_left = rows_max;
         for row in rows.take(rows_max) {
@@ -101,36 +102,37 @@ impl Rows {
             rows_left -= 1;
             if key_part(&place) != key_part(&last) {
                 is_covered = false;
-                needless.extend(mark.take());
+                obsolete.extend(tombstone.take());
             }
             if is_covered {
-                needless.push(place.clone());
+                obsolete.push(place.clone());
             } else if time_of(&place) <= oldest {
                 is_covered = true;
-                mark = Some(place.clone()).filter(|_| value[0] == 0);
+                tombstone = Some(place.clone()).filter(|_| value[0] == 0);
             }
             last = place;
         }
         if rows_left == 0 {
             self.swept = Some(Swept { place: last, is_covered });
         } else {
-            needless.extend(mark);
+            obsolete.extend(tombstone);
             self.swept = Some(Swept { place: Bytes::new(), is_covered: false });
         }
-        needless.iter().for_each(|place| self.set(place, None));
+        obsolete.iter().for_each(|place| self.set(place, None));
         Ok(())
     }
 
     /// Returns the timestamp of the version that supersedes the version at a store key.
     fn next_version(&self, key: &Bytes, place: &Bytes) -> Result<Option<i64>> {
-        let newer = (Bound::Included(place_of(key, i64::MAX)), Bound::Excluded(place.clone()));
+        let newer = (Bound::Included(version_key(key, i64::MAX)), Bound::Excluded(place.clone()));
         let last = self.range(newer).last().transpose()?;
         Ok(last.map(|(place, _)| time_of(&place)))
     }
 
     /// Returns the version that was valid at `time`.
     fn version_at(&self, key: &Bytes, time: i64) -> Result<Option<StoredVersion>> {
-        let older = (Bound::Included(place_of(key, time)), Bound::Included(place_of(key, FIRST)));
+        let older =
+            (Bound::Included(version_key(key, time)), Bound::Included(version_key(key, FIRST)));
         let Some((place, value)) = self.first(older)? else { return Ok(None) };
         let valid_to = self.next_version(key, &place)?;
         let value = (value[0] == 1).then(|| value.slice(1..));

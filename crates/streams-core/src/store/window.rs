@@ -64,7 +64,7 @@ impl WindowStore<'_, '_> {
     /// writes the same window only has to encode it once.
     pub(crate) fn place(&mut self, key: &Value, window_start: i64) -> Result<BytesMut> {
         let layout = self.shape()?.layout;
-        let mut place = self.context.take_place();
+        let mut place = self.context.take_key_buffer();
         let slot = self.context.slot(self.id);
         let numbers = (window_start, slot.rows.sequence);
         layout.write(&mut place, numbers, |out| slot.write_key(key, out))?;

@@ -153,13 +153,13 @@ impl ProcessorContext<'_> {
                     self.state.dropped += 1;
                     return Ok(());
                 }
-                let message = self.where_it_failed();
+                let message = self.failure_location();
                 Err(Error::new(ErrorKind::FailedProcessing, message).caused_by(error))
             }
         }
     }
 
-    pub(super) fn where_it_failed(&self) -> String {
+    pub(super) fn failure_location(&self) -> String {
         let context = self.record_context().metadata;
         format!(
             "Exception caught in process. taskId={}, processor={}, topic={}, partition={}, offset={}",

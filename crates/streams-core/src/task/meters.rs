@@ -137,11 +137,11 @@ impl TaskMeters {
 impl NodeMeters {
     fn add_bytes(&mut self, topic: &Arc<str>, bytes: usize, now: i64) {
         let is_same = |(known, _): &(Arc<str>, Meter)| Arc::ptr_eq(known, topic) || known == topic;
-        let place = self.topics.iter().position(is_same).unwrap_or_else(|| {
+        let index = self.topics.iter().position(is_same).unwrap_or_else(|| {
             self.topics.push((topic.clone(), Meter::new(now)));
             self.topics.len() - 1
         });
-        self.topics[place].1.record(number(bytes as u64), now);
+        self.topics[index].1.record(number(bytes as u64), now);
     }
 }
 

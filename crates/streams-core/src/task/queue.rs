@@ -109,7 +109,7 @@ impl Queue {
             match read(context, source, input, self.partition_time)? {
                 Outcome::Read(read) => self.head = Some(Head::Readable(read)),
                 Outcome::Unreadable(metadata) => unreadable = Some(Head::Unreadable(metadata)),
-                Outcome::Untimely => {}
+                Outcome::InvalidTimestamp => {}
             }
         }
         if self.head.is_none() {
@@ -124,7 +124,7 @@ pub(super) enum Outcome {
     /// The record failed to deserialize.
     Unreadable(RecordMetadata),
     /// The extractor returned a negative timestamp.
-    Untimely,
+    InvalidTimestamp,
 }
 
 /// Deserializes a record and extracts its timestamp.
@@ -171,7 +171,7 @@ pub(super) fn read(
     })?;
     if timestamp < 0 && !source.is_global {
         context.state.dropped += 1;
-        return Ok(Outcome::Untimely);
+        return Ok(Outcome::InvalidTimestamp);
     }
     let ConsumedRecord { key, value, .. } = consumed;
     let headers = record.headers.clone();

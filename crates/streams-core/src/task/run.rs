@@ -432,7 +432,7 @@ impl Task {
             if context.state.is_global {
                 error
             } else {
-                final_error(error, context.where_it_failed())
+                final_error(error, context.failure_location())
             }
         });
         self.state.record = None;

@@ -46,17 +46,17 @@ fn merged(joins: impl Iterator<Item = Vec<Arc<str>>>) -> Vec<Vec<Arc<str>>> {
     for join in joins {
         let mut joined = Vec::new();
         add(&mut joined, join);
-        let place =
+        let index =
             joined.iter().find_map(|topic| places.get(topic).copied()).unwrap_or_else(|| {
                 groups.push(Vec::new());
                 groups.len() - 1
             });
         for topic in &joined {
-            if places.insert(Arc::clone(topic), place).is_none() {
+            if places.insert(Arc::clone(topic), index).is_none() {
                 topics.push(Arc::clone(topic));
             }
         }
-        add(&mut groups[place], joined);
+        add(&mut groups[index], joined);
     }
     let mut distinct: Vec<(i32, Vec<Arc<str>>)> = Vec::new();
     for topic in &topics {

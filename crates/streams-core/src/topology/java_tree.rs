@@ -27,8 +27,8 @@ impl TreeSet {
         let mut parent = None;
         let mut side = 0;
         let mut next = self.root;
-        while let Some(place) = next {
-            let entry = &self.entries[place];
+        while let Some(index) = next {
+            let entry = &self.entries[index];
             side = match order(value, entry.value) {
                 Ordering::Less => 0,
                 Ordering::Greater => 1,
@@ -47,8 +47,8 @@ impl TreeSet {
     }
 
     /// Restores the red-black invariants after an insertion.
-    fn balance(&mut self, mut place: usize) {
-        while let Some(mut parent) = self.entries[place].parent.filter(|at| self.is_red(*at)) {
+    fn balance(&mut self, mut index: usize) {
+        while let Some(mut parent) = self.entries[index].parent.filter(|at| self.is_red(*at)) {
             let Some(above) = self.entries[parent].parent else { break };
             let side = self.side_of(above, parent);
             if let Some(uncle) =
@@ -57,12 +57,12 @@ impl TreeSet {
                 self.entries[parent].is_red = false;
                 self.entries[uncle].is_red = false;
                 self.entries[above].is_red = true;
-                place = above;
+                index = above;
                 continue;
             }
-            if self.side_of(parent, place) != side {
+            if self.side_of(parent, index) != side {
                 self.rotate(parent, side);
-                (place, parent) = (parent, place);
+                (index, parent) = (parent, index);
             }
             self.entries[parent].is_red = false;
             self.entries[above].is_red = true;
@@ -73,8 +73,8 @@ impl TreeSet {
         }
     }
 
-    fn is_red(&self, place: usize) -> bool {
-        self.entries[place].is_red
+    fn is_red(&self, index: usize) -> bool {
+        self.entries[index].is_red
     }
 
     fn side_of(&self, parent: usize, child: usize) -> usize {
@@ -82,24 +82,24 @@ impl TreeSet {
     }
 
     /// Rotates an entry down toward `side`. Its child on the other side replaces it.
-    fn rotate(&mut self, place: usize, side: usize) {
-        let Some(risen) = self.entries[place].children[1 - side] else { return };
+    fn rotate(&mut self, index: usize, side: usize) {
+        let Some(risen) = self.entries[index].children[1 - side] else { return };
         let between = self.entries[risen].children[side];
-        self.entries[place].children[1 - side] = between;
+        self.entries[index].children[1 - side] = between;
         if let Some(between) = between {
-            self.entries[between].parent = Some(place);
+            self.entries[between].parent = Some(index);
         }
-        let above = self.entries[place].parent;
+        let above = self.entries[index].parent;
         match above {
             Some(above) => {
-                let at = self.side_of(above, place);
+                let at = self.side_of(above, index);
                 self.entries[above].children[at] = Some(risen);
             }
             None => self.root = Some(risen),
         }
         self.entries[risen].parent = above;
-        self.entries[risen].children[side] = Some(place);
-        self.entries[place].parent = Some(risen);
+        self.entries[risen].children[side] = Some(index);
+        self.entries[index].parent = Some(risen);
     }
 
     /// Returns the values by in-order traversal.
@@ -108,13 +108,13 @@ impl TreeSet {
         let mut above = Vec::new();
         let mut next = self.root;
         loop {
-            while let Some(place) = next {
-                above.push(place);
-                next = self.entries[place].children[0];
+            while let Some(index) = next {
+                above.push(index);
+                next = self.entries[index].children[0];
             }
-            let Some(place) = above.pop() else { return found };
-            found.push(self.entries[place].value);
-            next = self.entries[place].children[1];
+            let Some(index) = above.pop() else { return found };
+            found.push(self.entries[index].value);
+            next = self.entries[index].children[1];
         }
     }
 }

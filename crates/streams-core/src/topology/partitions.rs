@@ -145,7 +145,7 @@ fn settle(
         topics.filter(|topic| !counts.contains_key(*topic)).cloned().collect();
     while !waiting.is_empty() {
         let before = waiting.len();
-        waiting.retain(|topic| match partitions_above(topic, subtopologies, &counts) {
+        waiting.retain(|topic| match upstream_partition_count(topic, subtopologies, &counts) {
             Some(partitions) => {
                 counts.insert(topic.clone(), partitions);
                 false
@@ -181,7 +181,7 @@ fn merged_groups(subtopologies: &[SubtopologyTopics]) -> Vec<BTreeSet<Arc<str>>>
 
 /// Returns the highest known partition count among the topics upstream of a repartition topic.
 /// Unknown counts are skipped because subtopologies can form a cycle, as in a foreign-key join.
-fn partitions_above(
+fn upstream_partition_count(
     topic: &Arc<str>,
     subtopologies: &[SubtopologyTopics],
     counts: &PartitionCounts,

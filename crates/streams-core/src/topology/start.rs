@@ -183,7 +183,7 @@ impl Topology {
         let children = self
             .nodes
             .iter()
-            .flat_map(|child| vec![self.places[&child.name]; times(child)])
+            .flat_map(|child| vec![self.indexes[&child.name]; times(child)])
             .collect();
         Ok(Node { name: node.name[..].into(), role, children, stores: used })
     }

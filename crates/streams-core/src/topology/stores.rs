@@ -68,7 +68,7 @@ impl Topology {
                  explicitly passed."
             )));
         }
-        let Some(place) = self.places.get(processor) else {
+        let Some(place) = self.indexes.get(processor) else {
             return Err(Error::topology(format!("Processor {processor} is not added yet.")));
         };
         if let Some(user) = store.users.first() {

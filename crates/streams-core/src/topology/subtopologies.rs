@@ -34,8 +34,8 @@ impl Topology {
 
     fn with_nodes(&self, nodes: &[&NodeSpec]) -> Topology {
         let nodes: Vec<NodeSpec> = nodes.iter().map(|node| (*node).clone()).collect();
-        let places =
+        let indexes =
             nodes.iter().enumerate().map(|(place, node)| (node.name.clone(), place)).collect();
-        Topology { nodes, places, ..self.clone() }
+        Topology { nodes, indexes, ..self.clone() }
     }
 }

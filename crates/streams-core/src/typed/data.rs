@@ -94,9 +94,9 @@ pub trait Serializable: Clone + PartialEq + Send + Sync + 'static {
 }
 
 /// Serde for a `Serializable` type.
-struct OwnFormat<T>(PhantomData<fn() -> T>);
+struct SerializableSerde<T>(PhantomData<fn() -> T>);
 
-impl<T: Serializable> Serde for OwnFormat<T> {
+impl<T: Serializable> Serde for SerializableSerde<T> {
     fn serialize(&self, _topic: &str, value: &Value) -> Result<Bytes> {
         value.cast::<T>()?.to_bytes()
     }
@@ -112,7 +112,7 @@ impl<T: Serializable> Data for T {
     type NonNull = Self;
 
     fn serde() -> SerdeRef {
-        Arc::new(OwnFormat(PhantomData::<fn() -> T>))
+        Arc::new(SerializableSerde(PhantomData::<fn() -> T>))
     }
 
     fn view(value: Option<&Value>) -> Result<&T> {

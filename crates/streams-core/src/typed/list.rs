@@ -37,7 +37,7 @@ impl<T: Data> Serde for ListSerde<T> {
             bytes.put_u8(CONSTANT_SIZE);
             let nulls = || entries.iter().zip(0..).filter(|(entry, _)| entry.is_none());
             bytes.put_i32(length(nulls().count())?);
-            nulls().for_each(|(_, place)| bytes.put_i32(place));
+            nulls().for_each(|(_, index)| bytes.put_i32(index));
         } else {
             bytes.put_u8(VARIABLE_SIZE);
         }
@@ -69,9 +69,9 @@ impl<T: Data> Serde for ListSerde<T> {
         }
         let is_constant = bytes[0] == CONSTANT_SIZE;
         let mut entries = Vec::new();
-        for place in 0..rest.try_get_i32().map_err(cut_off)? {
+        for index in 0..rest.try_get_i32().map_err(cut_off)? {
             let size = match T::SIZE.filter(|_| is_constant) {
-                Some(_) if nulls.contains(&place) => None,
+                Some(_) if nulls.contains(&index) => None,
                 Some(size) => Some(size),
                 None => usize::try_from(rest.try_get_i32().map_err(cut_off)?).ok(),
             };

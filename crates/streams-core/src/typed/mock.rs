@@ -6,7 +6,7 @@ use super::{Context, Data, FixedKeyProcessorContext, ProcessorContext, Record};
 use crate::config::StreamsConfig;
 use crate::dsl::Consumed;
 use crate::error::Result;
-use crate::operators::{PassOn, supply};
+use crate::operators::{PassThrough, supply};
 use crate::record::{RecordContext, RecordMetadata};
 use crate::store::StoreBuilder;
 use crate::task::{self, PunctuationType, Task};
@@ -59,7 +59,7 @@ impl<K: Data, V: Data> MockProcessorContext<K, V> {
     pub fn new(config: &StreamsConfig, stores: &[StoreBuilder]) -> Result<Self> {
         let mut topology = Topology::new();
         topology.add_source("source", "source", Consumed::with::<(), ()>())?;
-        topology.processor(PROCESSOR, supply(|| PassOn), &["source"])?;
+        topology.processor(PROCESSOR, supply(|| PassThrough), &["source"])?;
         for store in stores {
             topology.add_state_store(store, &[PROCESSOR])?;
         }

@@ -5,13 +5,13 @@
 pub struct StoreQueryParameters {
     pub(crate) name: String,
     pub(crate) partition: Option<i32>,
-    pub(crate) takes_stale: bool,
+    pub(crate) allows_stale: bool,
 }
 
 impl StoreQueryParameters {
     /// Selects all partitions of the store whose active tasks run on this instance.
     pub fn from_name(name: impl Into<String>) -> Self {
-        Self { name: name.into(), partition: None, takes_stale: false }
+        Self { name: name.into(), partition: None, allows_stale: false }
     }
 
     /// Restricts queries to one partition.
@@ -23,7 +23,7 @@ impl StoreQueryParameters {
     /// Includes standby tasks and active tasks that are still restoring. Their data may be stale.
     #[must_use]
     pub fn enable_stale_stores(self) -> Self {
-        Self { takes_stale: true, ..self }
+        Self { allows_stale: true, ..self }
     }
 }
 

@@ -159,7 +159,7 @@ impl ReadOnlyStore {
         &self,
         mut read: impl FnMut(TaskId, ProcessorContext<'_>, &str) -> Result<()>,
     ) -> Result<()> {
-        let StoreQueryParameters { name, partition, takes_stale } = &self.parameters;
+        let StoreQueryParameters { name, partition, allows_stale } = &self.parameters;
         let threads = self.application.threads.lock().clone();
         let is_global = self.application.global.has(name);
         let mut copies = 0;
@@ -170,14 +170,14 @@ impl ReadOnlyStore {
                 copies == 0
             } else {
                 partition.is_none_or(|partition| partition == copy.id.partition)
-                    && (*takes_stale || copy.role != Role::Standby)
+                    && (*allows_stale || copy.role != Role::Standby)
             };
             if !is_read || outcome.is_err() {
                 return;
             }
             copies += 1;
             outcome = match copy.role {
-                Role::Restoring if !takes_stale && !is_global => {
+                Role::Restoring if !allows_stale && !is_global => {
                     Err(unavailable(name, format!("because task {} is not running yet.", copy.id)))
                 }
                 _ => read(copy.id, copy.task.context(), name),

@@ -38,9 +38,13 @@ impl StateDirectory {
                 &error,
             )
         })?;
-        let place = path.join(PROCESS_FILE);
-        let opened =
-            File::options().read(true).write(true).create(true).truncate(false).open(place);
+        let process_file_path = path.join(PROCESS_FILE);
+        let opened = File::options()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(process_file_path);
         let mut file = opened
             .map_err(|error| failed("Unable to read/write process file".to_owned(), &error))?;
         match file.try_lock() {
@@ -65,7 +69,7 @@ impl StateDirectory {
     }
 
     /// Denies access to other OS users. The owning group can read, and can write if
-    /// `lets_group_write` is set.
+    /// `is_group_writable` is set.
     pub fn restrict(&self, lets_group_write: bool) {
         #[cfg(unix)]
         {

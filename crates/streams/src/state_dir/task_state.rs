@@ -28,7 +28,7 @@ const FOLDER: &str = "fjall";
 const POSITIONS: &str = "#positions";
 /// File with the sum of the positions, which can be read while the database is closed.
 const OFFSET_SUM: &str = "offset-sum";
-const NOTED_EVERY: Duration = Duration::from_secs(10);
+const OFFSET_SUM_INTERVAL: Duration = Duration::from_secs(10);
 const CACHE_BYTES: u64 = 4 * 1024 * 1024;
 const MEMTABLE_BYTES: u64 = 4 * 1024 * 1024;
 const JOURNAL_BYTES: u64 = 64 * 1024 * 1024;
@@ -40,7 +40,7 @@ pub(crate) type Positions = BTreeMap<TopicPartition, i64>;
 pub(crate) type TopicIds = BTreeMap<Arc<str>, Uuid>;
 
 /// Sentinel partition number under which a topic's ID is stored in the positions keyspace.
-const OF_TOPIC: i32 = -1;
+const TOPIC_ID_PARTITION: i32 = -1;
 
 pub(crate) struct TaskState {
     folder: PathBuf,
@@ -191,7 +191,7 @@ impl TaskState {
         batch.commit().map_err(|error| failed(&error))?;
         let mut noted = self.offset_sum.lock();
         noted.0 = positions.values().sum();
-        if noted.1.elapsed() >= NOTED_EVERY {
+        if noted.1.elapsed() >= OFFSET_SUM_INTERVAL {
             noted.1 = Instant::now();
             note(&self.folder, noted.0);
         }
@@ -225,7 +225,7 @@ fn position_key(partition: &TopicPartition) -> Vec<u8> {
 }
 
 fn topic_key(topic: &Arc<str>) -> Vec<u8> {
-    position_key(&TopicPartition { topic: Arc::clone(topic), partition: OF_TOPIC })
+    position_key(&TopicPartition { topic: Arc::clone(topic), partition: TOPIC_ID_PARTITION })
 }
 
 /// Decodes a position key: the partition number followed by the topic name.

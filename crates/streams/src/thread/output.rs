@@ -30,7 +30,7 @@ const OPEN_BATCHES: usize = 16;
 struct Sent {
     delivery: Delivery,
     /// True if the record has an explicit partition, as changelog records do.
-    is_placed: bool,
+    has_explicit_partition: bool,
     /// A copy of the record, kept only if there is a production exception handler.
     record: Option<Box<task::ProducerRecord>>,
     /// True for a dead-letter record that the handler returned.
@@ -60,7 +60,8 @@ impl Output {
     pub fn new(config: ProducerConfig, streams: &StreamsConfig) -> Result<Self> {
         let is_transactional = config.transactional_id.is_some();
         // A transaction cannot be committed once a record has failed.
-        let is_asked = !is_transactional && streams.get("production.exception.handler").is_some();
+        let has_handler =
+            !is_transactional && streams.get("production.exception.handler").is_some();
         let producer = Producer::new(config).map_err(|error| failed(&error))?;
         Ok(Self {
             producer,
@@ -68,7 +69,7 @@ impl Output {
             is_used: false,
             in_transaction: false,
             deliveries: VecDeque::new(),
-            handler: is_asked.then(|| streams.clone()),
+            handler: has_handler.then(|| streams.clone()),
             dead_letters: Vec::new(),
             written: Positions::new(),
             repartitioned: None,
@@ -101,7 +102,7 @@ impl Output {
             }
         }
         self.send_dead_letters().await?;
-        self.look_at_deliveries().await
+        self.check_deliveries().await
     }
 
     async fn send_dead_letters(&mut self) -> Result<()> {
@@ -147,22 +148,27 @@ impl Output {
             headers: &headers,
         };
         let delivery = self.producer.send_ref(&sent).await?;
-        let is_placed = record.partition.is_some();
+        let has_explicit_partition = record.partition.is_some();
         if self.handler.is_some() {
             let record = Some(Box::new(record.clone()));
-            self.deliveries.push_back(Sent { delivery, is_placed, record, is_dead_letter });
+            self.deliveries.push_back(Sent {
+                delivery,
+                has_explicit_partition,
+                record,
+                is_dead_letter,
+            });
         } else {
-            self.note(delivery, is_placed);
+            self.note(delivery, has_explicit_partition);
         }
         Ok(())
     }
 
     /// Tracks a delivery, merging it into a pending delivery of the same batch if possible.
-    fn note(&mut self, mut delivery: Delivery, is_placed: bool) {
+    fn note(&mut self, mut delivery: Delivery, has_explicit_partition: bool) {
         for sent in self.deliveries.iter_mut().rev().take(OPEN_BATCHES) {
             match sent.delivery.absorb(delivery) {
                 None => {
-                    sent.is_placed |= is_placed;
+                    sent.has_explicit_partition |= has_explicit_partition;
                     return;
                 }
                 Some(other) => delivery = other,
@@ -170,11 +176,16 @@ impl Output {
         }
         let record = None;
         let is_dead_letter = false;
-        self.deliveries.push_back(Sent { delivery, is_placed, record, is_dead_letter });
+        self.deliveries.push_back(Sent {
+            delivery,
+            has_explicit_partition,
+            record,
+            is_dead_letter,
+        });
     }
 
     /// Handles completed deliveries, and waits for the oldest if too many are pending.
-    async fn look_at_deliveries(&mut self) -> Result<()> {
+    async fn check_deliveries(&mut self) -> Result<()> {
         while let Some(Sent { delivery, .. }) = self.deliveries.front_mut() {
             let outcome = match delivery.now_or_never() {
                 Some(outcome) => outcome,
@@ -200,7 +211,7 @@ impl Output {
                 if let Some(ends) = &mut self.repartitioned {
                     ends.insert(written.partition.clone(), written.offset + 1);
                 }
-                if sent.is_placed {
+                if sent.has_explicit_partition {
                     self.written.insert(written.partition, written.offset + 1);
                 }
                 Ok(())

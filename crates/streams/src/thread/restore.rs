@@ -136,9 +136,9 @@ impl Restorer {
                 Role::Standby => part.end = None,
                 _ => {}
             }
-            self.tell_start(&part);
+            self.notify_start(&part);
             if part.end == Some(part.start) {
-                self.tell_end(&part);
+                self.notify_end(&part);
                 continue;
             }
             tracing::info!(%task, ?role, changelog = %part.partition, start = part.start, end = part.end, "restoring a store");
@@ -175,12 +175,12 @@ impl Restorer {
             self.application.listeners.standby(|listener| {
                 listener.on_update_suspended(&partition, &part.store, SuspendReason::Promoted);
             });
-            self.tell_start(&part);
+            self.notify_start(&part);
         }
         Ok(())
     }
 
-    fn tell_start(&self, part: &Changelog) {
+    fn notify_start(&self, part: &Changelog) {
         let Changelog { partition, store, start, end, .. } = part;
         let listeners = &self.application.listeners;
         match end {
@@ -192,7 +192,7 @@ impl Restorer {
         }
     }
 
-    fn tell_end(&self, part: &Changelog) {
+    fn notify_end(&self, part: &Changelog) {
         let Changelog { partition, store, records, .. } = part;
         self.application
             .listeners
@@ -200,7 +200,7 @@ impl Restorer {
     }
 
     /// Notifies the listeners that a changelog is no longer being read.
-    fn tell_suspended(&self, part: &Changelog) {
+    fn notify_suspended(&self, part: &Changelog) {
         let Changelog { partition, store, end, records, .. } = part;
         let listeners = &self.application.listeners;
         match end {
@@ -216,7 +216,7 @@ impl Restorer {
     pub async fn retain(&mut self, tasks: &BTreeSet<TaskId>) -> Result<()> {
         let is_gone = |_: &TopicPartition, part: &mut (TaskId, Changelog)| !tasks.contains(&part.0);
         let gone: Vec<_> = self.changelogs.extract_if(.., is_gone).collect();
-        gone.iter().for_each(|(_, (_, part))| self.tell_suspended(part));
+        gone.iter().for_each(|(_, (_, part))| self.notify_suspended(part));
         if gone.is_empty() { Ok(()) } else { self.assign().await }
     }
 
@@ -312,13 +312,13 @@ impl Restorer {
         }
         for (partition, records) in taken {
             let next = positions.get(&partition).copied().unwrap_or_default();
-            self.tell_taken(&partition, next, records);
+            self.notify_batch(&partition, next, records);
         }
         self.save(tasks, positions)
     }
 
     /// Notifies the listeners of a restored batch.
-    fn tell_taken(&mut self, partition: &TopicPartition, next: i64, records: u64) {
+    fn notify_batch(&mut self, partition: &TopicPartition, next: i64, records: u64) {
         let Some((_, part)) = self.changelogs.get_mut(partition) else { return };
         part.records += records;
         let store = &part.store;
@@ -339,7 +339,7 @@ impl Restorer {
             part.end.is_some_and(|end| positions[partition] >= end)
         };
         let done: Vec<_> = self.changelogs.extract_if(.., is_done).collect();
-        done.iter().for_each(|(_, (_, part))| self.tell_end(part));
+        done.iter().for_each(|(_, (_, part))| self.notify_end(part));
         let is_due = self.saved_at.elapsed() >= UNWRITTEN_AGE;
         if is_due {
             self.saved_at = Instant::now();

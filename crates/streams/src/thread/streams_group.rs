@@ -25,7 +25,7 @@ use crate::application::Application;
 use crate::errors::{failed, streams};
 use crate::group_member;
 use crate::task_assignor::ReceivedAssignment;
-use crate::topics::CREATION_PATIENCE;
+use crate::topics::TOPIC_PROPAGATION_TIMEOUT;
 
 /// Error message for a group that uses a different protocol.
 pub(super) const OTHER_PROTOCOL: &str = "The application's group is not a streams group. Stop all instances that use a different \
@@ -245,7 +245,7 @@ impl Worker<'_> {
         }
         if let Some(detail) = view.status(StreamsStatus::MissingSourceTopics) {
             let missing = progress.sources_missing_since.get_or_insert_with(Instant::now).elapsed();
-            if missing >= CREATION_PATIENCE.max(2 * view.heartbeat_interval) {
+            if missing >= TOPIC_PROPAGATION_TIMEOUT.max(2 * view.heartbeat_interval) {
                 let message = format!(
                     "Missing source topics: {detail}. Timeout exceeded after {}ms.",
                     missing.as_millis()

@@ -39,9 +39,9 @@ use crate::task_timeout::TaskTimeout;
 /// Timeout for each step of a thread's shutdown.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Backoff between attempts to join a group that has incompatible members.
-const REFUSED_PAUSE: Duration = Duration::from_millis(500);
+const REJECTED_JOIN_BACKOFF: Duration = Duration::from_millis(500);
 /// Backoff before a thread rejoins after a failure.
-const JOIN_PAUSE: Duration = Duration::from_millis(100);
+const JOIN_BACKOFF: Duration = Duration::from_millis(100);
 /// Extra time beyond the session timeout that the coordinator may need to expire stopped members.
 const REFUSED_MARGIN: Duration = Duration::from_secs(3);
 
@@ -69,9 +69,9 @@ pub(super) struct Worker<'a> {
     /// When the current rebalance started.
     rebalancing_since: Option<Instant>,
     purged_at: Instant,
-    summarised_at: Instant,
+    summarized_at: Instant,
     /// Record, punctuation and commit totals at the last summary.
-    summarised: [u64; 3],
+    summarized: [u64; 3],
     pub task_timeout: TaskTimeout,
     /// When incompatible members first prevented this thread from joining.
     pub refused_since: Option<Instant>,
@@ -138,7 +138,7 @@ impl<'a> Worker<'a> {
             consumer = consumer.assigned_by(assignor).map_err(|error| failed(&error))?;
         }
         let subtopologies = application.topology.topics(&application.config)?;
-        consumer.begin_by(beginnings(application, &subtopologies));
+        consumer.begin_by(offset_reset_overrides(application, &subtopologies));
         Ok(Self {
             application,
             handle,
@@ -156,8 +156,8 @@ impl<'a> Worker<'a> {
             committed_at: Instant::now(),
             rebalancing_since: None,
             purged_at: Instant::now(),
-            summarised_at: Instant::now(),
-            summarised: [0; 3],
+            summarized_at: Instant::now(),
+            summarized: [0; 3],
             task_timeout: TaskTimeout::default(),
             refused_since: None,
             must_join: true,
@@ -235,7 +235,7 @@ impl<'a> Worker<'a> {
             };
             let Err(error) = outcome else { continue };
             self.application.hinder(Some(&error));
-            if let Some(others) = members_in_the_way(&error)
+            if let Some(others) = conflicting_members(&error)
                 && self.waits_for_the_group(others).await
             {
                 // A subscribed consumer retries the join on its own.
@@ -261,7 +261,7 @@ impl<'a> Worker<'a> {
                 }
             }
             self.must_join = true;
-            self.pause(JOIN_PAUSE).await;
+            self.pause(JOIN_BACKOFF).await;
         }
         Ok(())
     }
@@ -287,7 +287,7 @@ impl<'a> Worker<'a> {
         if since.elapsed() > session + REFUSED_MARGIN {
             return false;
         }
-        self.pause(REFUSED_PAUSE).await;
+        self.pause(REJECTED_JOIN_BACKOFF).await;
         true
     }
 
@@ -305,7 +305,7 @@ impl<'a> Worker<'a> {
         if let Some(error) = self.shared.error.lock().take() {
             return Err(error);
         }
-        let renewed = self.renewed_partitions();
+        let renewed = self.recreated_partitions();
         match polled {
             Polled::Records(mut records) => {
                 if !renewed.is_empty() {
@@ -336,7 +336,7 @@ impl<'a> Worker<'a> {
             self.process().await?;
             self.watch_backlog();
         }
-        self.summarise();
+        self.summarize();
         if self.must_commit() {
             self.commit().await?;
         }
@@ -368,7 +368,7 @@ impl<'a> Worker<'a> {
 
     /// Returns the partitions whose topics were recreated since the last check, after resetting
     /// them in their tasks.
-    fn renewed_partitions(&mut self) -> Vec<TopicPartition> {
+    fn recreated_partitions(&mut self) -> Vec<TopicPartition> {
         let image = self.consumer.cluster().metadata();
         if self.seen.as_ref().is_some_and(|seen| Arc::ptr_eq(seen, &image)) {
             return Vec::new();
@@ -402,21 +402,21 @@ impl<'a> Worker<'a> {
         if !settings.exactly_once {
             return is_full;
         }
-        let patience = settings.producer.transaction_timeout / 3;
-        since.elapsed() >= patience && self.committed_at.elapsed() >= patience
+        let max_delay = settings.producer.transaction_timeout / 3;
+        since.elapsed() >= max_delay && self.committed_at.elapsed() >= max_delay
     }
 
     /// Logs a summary of the thread's work if the summary interval has elapsed.
-    fn summarise(&mut self) {
+    fn summarize(&mut self) {
         let interval = self.application.settings.summary_interval;
-        if interval.is_none_or(|interval| self.summarised_at.elapsed() < interval) {
+        if interval.is_none_or(|interval| self.summarized_at.elapsed() < interval) {
             return;
         }
-        self.summarised_at = Instant::now();
+        self.summarized_at = Instant::now();
         let meters = &self.handle.meters;
         let work = [&meters.process, &meters.punctuate, &meters.commit].map(Activity::events);
         let [processed, punctuated, committed] = work;
-        let last = std::mem::replace(&mut self.summarised, work);
+        let last = std::mem::replace(&mut self.summarized, work);
         tracing::info!(
             thread = self.handle.name(),
             records = processed - last[0],
@@ -577,7 +577,7 @@ impl<'a> Worker<'a> {
     async fn end(mut self, outcome: Result<()>) -> Result<()> {
         let outcome = match outcome {
             Ok(()) => match self.commit_finally().await {
-                Err(error) if is_passing(&error) => {
+                Err(error) if is_transient(&error) => {
                     tracing::warn!(thread = self.handle.name(), %error, "last commit before closing the thread failed");
                     Ok(())
                 }
@@ -606,7 +606,7 @@ impl<'a> Worker<'a> {
 
 /// Returns the per-topic overrides of `auto.offset.reset`. Repartition topics always start at the
 /// earliest offset, because another instance may write to them before this instance has its tasks.
-fn beginnings(
+fn offset_reset_overrides(
     application: &Application,
     subtopologies: &[SubtopologyTopics],
 ) -> impl Fn(&str) -> Option<OffsetReset> + Send + Sync + 'static {
@@ -627,7 +627,7 @@ fn beginnings(
 
 /// If existing members caused a join error, returns a description of them. They may already have
 /// stopped.
-fn members_in_the_way(error: &Error) -> Option<&'static str> {
+fn conflicting_members(error: &Error) -> Option<&'static str> {
     match error.message() {
         JVM_MEMBERS => Some("incompatible members, such as instances of Kafka Streams for the JVM"),
         streams_group::OTHER_PROTOCOL => Some("members with another group.protocol"),
@@ -638,7 +638,7 @@ fn members_in_the_way(error: &Error) -> Option<&'static str> {
 
 /// Returns true for transient errors, after which a restarted application resumes from its last
 /// commit.
-fn is_passing(error: &Error) -> bool {
+fn is_transient(error: &Error) -> bool {
     matches!(error.kind(), ErrorKind::TaskMigrated | ErrorKind::TaskCorrupted | ErrorKind::Timeout)
 }
 

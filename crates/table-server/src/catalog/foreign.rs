@@ -31,7 +31,7 @@ pub(crate) struct ForeignCatalog {
     namespaces: Mutex<Option<String>>,
 }
 
-struct Answer {
+struct CatalogResponse {
     status: StatusCode,
     body: Value,
 }
@@ -49,9 +49,12 @@ impl ForeignCatalog {
         }
         let ForeignConfig { uri, warehouse, .. } = &self.config;
         let query = warehouse.as_ref().map(|name| format!("?warehouse={}", escaped(name)));
-        let told = self.ask(&format!("{uri}/v1/config{}", query.unwrap_or_default()), None).await?;
-        let told = told.accepted("its configuration")?;
-        let prefix = told["overrides"]["prefix"].as_str().or(told["defaults"]["prefix"].as_str());
+        let catalog_config =
+            self.ask(&format!("{uri}/v1/config{}", query.unwrap_or_default()), None).await?;
+        let catalog_config = catalog_config.accepted("its configuration")?;
+        let prefix = catalog_config["overrides"]["prefix"]
+            .as_str()
+            .or(catalog_config["defaults"]["prefix"].as_str());
         let prefix = prefix.map(|prefix| format!("{prefix}/")).unwrap_or_default();
         Ok(self.namespaces.lock().insert(format!("{uri}/v1/{prefix}namespaces")).clone())
     }
@@ -84,7 +87,7 @@ impl ForeignCatalog {
 
     /// Sends a GET, or a POST if there is a body. Retries once with a new token if the token is
     /// rejected.
-    async fn ask(&self, uri: &str, body: Option<&Value>) -> Result<Answer, Error> {
+    async fn ask(&self, uri: &str, body: Option<&Value>) -> Result<CatalogResponse, Error> {
         let method = if body.is_some() { Method::POST } else { Method::GET };
         let body = Bytes::from(body.map(Value::to_string).unwrap_or_default());
         let send = || {
@@ -123,7 +126,7 @@ impl ForeignCatalog {
         uri: &str,
         token: Option<Secret>,
         (kind, body): (&str, Bytes),
-    ) -> Result<Answer, Error> {
+    ) -> Result<CatalogResponse, Error> {
         let mut request = Request::builder().method(method).uri(uri).header(CONTENT_TYPE, kind);
         if let Some(Secret(token)) = token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
@@ -136,7 +139,7 @@ impl ForeignCatalog {
             .await
             .map_err(|error| Error::Catalog(error.to_string()))?;
         let body = serde_json::from_slice(response.body()).unwrap_or_default();
-        Ok(Answer { status: response.status(), body })
+        Ok(CatalogResponse { status: response.status(), body })
     }
 }
 
@@ -155,7 +158,7 @@ impl Catalog for ForeignCatalog {
     }
 }
 
-impl Answer {
+impl CatalogResponse {
     /// Returns the body of a successful response. `wanted` describes the request in the error
     /// message.
     fn accepted(self, wanted: &str) -> Result<Value, Error> {

@@ -15,7 +15,8 @@ use ottla_client::wire::messages::metadata_request::MetadataRequestTopic;
 use ottla_client::{ClientConfig, Cluster, Target};
 use ottla_cluster_view::Properties;
 use ottla_cluster_view::logins::{
-    BEARER, Brake, Mechanism, PendingLogins, bearer_settings, is_bearer_token, is_let_in,
+    BEARER, LoginThrottle, Mechanism, PendingLogins, bearer_settings, can_authenticate,
+    is_bearer_token,
 };
 use ottla_cluster_view::rights::Rights;
 use ottla_cluster_view::text::visible;
@@ -80,7 +81,7 @@ impl User {
     /// Returns the user if the cluster accepts the credentials in `settings`.
     async fn checked(settings: Properties) -> Result<Option<Self>, Refusal> {
         let user = Self::new(settings)?;
-        Ok(is_let_in(&user.client).await.map_err(Refusal::unavailable)?.then_some(user))
+        Ok(can_authenticate(&user.client).await.map_err(Refusal::unavailable)?.then_some(user))
     }
 
     /// Returns the topics that the user may read. ACLs also apply to deleted topics.
@@ -109,7 +110,7 @@ pub(super) struct Users {
     client: Properties,
     mechanisms: Vec<Mechanism>,
     takes_tokens: bool,
-    brake: Mutex<Brake>,
+    brake: Mutex<LoginThrottle>,
     pending: PendingLogins,
     /// Accepted passwords and issued tokens, with their client settings and creation times.
     known: Mutex<HashMap<Login, (Properties, Instant)>>,

@@ -102,7 +102,7 @@ async fn two_writers_that_are_killed_on_a_failing_store_write_each_record_once()
         store.set_faults(Faults {
             delay_max,
             lost_request: one_in,
-            lost_answer: one_in,
+            lost_response: one_in,
             late: one_in,
             repeated: one_in,
             late_max,
@@ -143,7 +143,7 @@ async fn a_writer_whose_next_version_was_deleted_as_old_commits_nothing() {
 async fn a_commit_waits_out_hours_without_the_store() {
     let store = MemoryStore::new(0, now_ms());
     let mut table = open(&store).await.expect("opened");
-    store.go_away(Duration::from_hours(5));
+    store.start_outage(Duration::from_hours(5));
     write(&mut table, 3).await.expect("committed");
     assert_eq!(checked_rows(&store).await, 3);
 }
@@ -175,7 +175,7 @@ async fn upkeep_leaves_the_files_of_the_table_and_those_beside_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_table_whose_folder_was_deleted_is_written_anew() {
+async fn table_whose_directory_was_deleted_is_recreated() {
     let store = MemoryStore::new(0, now_ms());
     let mut table = open(&store).await.expect("opened");
     write(&mut table, 2).await.expect("committed");
@@ -206,7 +206,7 @@ async fn commit_that_waits_for_the_store_is_a_failing_job_until_it_succeeds() {
     let clock = Arc::new(ManualClock::new(0));
     let jobs = JobMonitor::new(clock.clone());
     let mut table = open_with(&store, &jobs).await.expect("opened");
-    store.go_away(Duration::from_hours(1));
+    store.start_outage(Duration::from_hours(1));
     let mut writing = std::pin::pin!(write(&mut table, 3));
     assert!(timeout(Duration::from_mins(10), &mut writing).await.is_err());
     clock.advance(JobKind::GRACE);

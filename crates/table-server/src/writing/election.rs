@@ -60,9 +60,9 @@ pub(super) struct Election {
 impl Election {
     /// Joins the group. A background task maintains the membership and reports failures to `job`.
     pub fn join(client: &ClientConfig, own: Member, job: Job) -> Self {
-        let (told, members) = watch::channel(Vec::new());
+        let (members_sender, members) = watch::channel(Vec::new());
         let (stop, stopped) = oneshot::channel();
-        let following = tokio::spawn(follow(client.clone(), own, told, job, stopped));
+        let following = tokio::spawn(follow(client.clone(), own, members_sender, job, stopped));
         Self { own, members, stop, following }
     }
 

@@ -84,7 +84,7 @@ impl Reader {
                 self.seek_to_table(partition.partition as usize, writer)?;
             }
             Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
-                self.return_to_logs(writer).await?;
+                self.reset_out_of_range_positions(writer).await?;
             }
             Err(error) => return Err(error.into()),
         }
@@ -103,7 +103,7 @@ impl Reader {
             ends_before_table |= lag == 0 && writer.next_offset(name.partition) > Some(position);
         }
         if ends_before_table {
-            self.return_to_logs(writer).await?;
+            self.reset_out_of_range_positions(writer).await?;
         }
         Ok(())
     }
@@ -235,7 +235,7 @@ impl Reader {
     }
 
     /// Resets positions that are out of range, and reports the resulting gaps.
-    async fn return_to_logs(&mut self, writer: &mut Writer) -> Result<(), Error> {
+    async fn reset_out_of_range_positions(&mut self, writer: &mut Writer) -> Result<(), Error> {
         for (index, end) in self.list_offsets(OffsetSpec::Latest).await? {
             let name = &self.partitions[index].name;
             let Some(next) = writer.next_offset(name.partition).filter(|next| *next > end) else {

@@ -171,8 +171,8 @@ impl Bench {
         let applied = self.table.apply(&sent, &self.metadata_location(), self.now_ms)?;
         self.table = TableMetadata::parse("", &applied.table.to_bytes()).unwrap();
         assert_eq!(self.table, applied.table);
-        self.version = self.version + 1;
-        self.now_ms = self.now_ms + 1000;
+        self.version += 1;
+        self.now_ms += 1000;
         let bytes = self.table.to_bytes().into();
         self.store.files.lock().unwrap().insert(self.metadata_location(), bytes);
         self.delete(&applied.unused);

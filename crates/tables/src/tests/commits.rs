@@ -49,7 +49,7 @@ fn commit_has_the_members_of_the_rest_catalog() {
 }
 
 #[test]
-fn commit_that_arrives_after_its_repetition_was_planned_counts_once() {
+fn commit_that_arrives_after_its_retry_was_planned_is_applied_once() {
     let mut bench = bench_with(&["a"]);
     bench.send_parts(&[b"b"]);
     let late = bench.plan().unwrap().unwrap();
@@ -74,7 +74,7 @@ fn writer_whose_records_another_has_committed_is_overtaken() {
 }
 
 #[test]
-fn offsets_are_found_behind_snapshots_of_other_programs_and_without_ours() {
+fn offsets_survive_external_snapshots_and_snapshot_expiration() {
     let mut bench = bench_with(&["a", "b"]);
     let ours: Vec<_> = bench.table.snapshots.iter().map(|snapshot| snapshot.snapshot_id).collect();
     let list = &bench.table.current_snapshot().unwrap().manifest_list;
@@ -108,7 +108,7 @@ fn table_that_is_rolled_back_is_filled_again() {
 }
 
 #[test]
-fn topic_made_anew_is_read_from_its_beginning() {
+fn recreated_topic_is_read_from_its_beginning() {
     let mut bench = bench_with(&["a", "b"]);
     bench.source.topic_id = "second".to_owned();
     bench.restart();

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_tells_what_can_be_used() {
+    fn a_row_shows_the_usable_version() {
         let range = |key, min, max, usable| ApiVersionRange { key, min, max, usable };
         for (range, expected) in [
             (range(0, 0, 13, Some(13)), "Produce(0): 0 to 13 [usable: 13]"),

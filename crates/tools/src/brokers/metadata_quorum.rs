@@ -488,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_comes_first_and_times_are_told_either_way() {
+    fn the_leader_comes_first_and_times_are_absolute_or_relative() {
         let shown = replication(&quorum(), None).expect("a leader");
         let rows: Vec<Vec<&str>> =
             shown.lines().map(|line| line.split('\t').map(str::trim).collect()).collect();

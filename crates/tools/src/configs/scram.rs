@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_are_read_and_mistakes_show_no_password() {
+    fn credentials_are_parsed_and_errors_hide_the_password() {
         let read = |text| credential(ScramMechanism::Sha256, text);
         assert_eq!(read("password=a,b=c"), Ok((4096, "a,b=c")));
         assert_eq!(read("iterations=8192,password="), Ok((8192, "")));

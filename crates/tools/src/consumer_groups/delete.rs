@@ -9,7 +9,7 @@ use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
 use ottla_wire::ErrorCode;
 
-use super::failure::{Failure, named, tell, tell_undeleted};
+use super::failure::{Failure, named, report_undeleted, tell};
 use super::{list, partitions};
 
 /// The maximum number of partitions per describe response.
@@ -40,7 +40,7 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
             "Deletion of requested consumer groups ({deleted}) was successful."
         ))?);
     }
-    tell_undeleted("consumer", &failed)?;
+    report_undeleted("consumer", &failed)?;
     if !deleted.is_empty() {
         let deleted = deleted.join(", ");
         output::line(format!("\nThese consumer groups were deleted successfully: {deleted}"))?;
@@ -82,7 +82,7 @@ pub(crate) async fn delete_offsets_of(
             Some(refusal)
         }
     };
-    tell_outcome(group, refusal.map(|refusal| refusal.code))?;
+    report_outcome(group, refusal.map(|refusal| refusal.code))?;
     results.sort_by_key(|(key, _)| format!("{}{}", key.topic, key.partition));
     output::line(table(&results))?;
     Ok(())
@@ -129,7 +129,7 @@ pub(crate) async fn named_partitions(
     Ok((keys, unknown))
 }
 
-fn tell_outcome(group: &str, refusal: Option<ErrorCode>) -> Result<(), Failure> {
+fn report_outcome(group: &str, refusal: Option<ErrorCode>) -> Result<(), Failure> {
     match refusal {
         None => {
             output::line(format!("Request succeeded for deleting offsets from group {group}."))?;

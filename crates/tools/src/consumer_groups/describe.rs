@@ -41,13 +41,13 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
         for group in &groups {
             let rows: Vec<MemberRow> =
                 group.members.iter().map(|member| member_row(group, member)).collect();
-            let shows = tell_state(group, rows.len())?;
+            let shows = report_state(group, rows.len())?;
             let shown = if shows { rows } else { Vec::new() };
             print(&tables::members(&group.group_id, &shown, verbose))?;
         }
     } else if options.has("state") {
         for group in &groups {
-            if tell_state(group, 1)? {
+            if report_state(group, 1)? {
                 let totals = group.explanation.as_ref().filter(|_| options.has("rates"));
                 let totals = totals.map(explained::totals);
                 let row = StateRow { totals, ..state_row(group) };
@@ -60,7 +60,7 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
             found.push(offset_rows(admin, group).await?);
         }
         for (group, rows) in groups.iter().zip(found) {
-            if tell_state(group, rows.len())? {
+            if report_state(group, rows.len())? {
                 let is_told = group.explanation.is_some();
                 let shown = Columns {
                     leader_epoch: verbose,
@@ -79,7 +79,7 @@ fn print(table: &str) -> Result<(), Stop> {
 }
 
 /// Prints a notice if the group is not stable. Returns true if the table should be printed.
-fn tell_state(group: &GroupDescription, rows: usize) -> Result<bool, Failure> {
+fn report_state(group: &GroupDescription, rows: usize) -> Result<bool, Failure> {
     let id = &group.group_id;
     let warn = |text: String| {
         // A closed standard error can't be reported anywhere.

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn rebalances_are_told_cause_by_cause() {
+    fn rebalances_have_one_line_per_cause() {
         let begun = Rebalance {
             began_at_ms: 1_700_000_000_000,
             took_ms: -1,

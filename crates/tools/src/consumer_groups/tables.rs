@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn rates_and_expiry_stand_behind_the_lag() {
+    fn rate_and_expiry_columns_follow_the_lag() {
         let row = OffsetRow {
             partition: Some(TopicPartition::new("alpha", 0)),
             offset: Some(1),

@@ -167,7 +167,7 @@ mod tests {
     use super::decoded;
 
     #[test]
-    fn malformed_secrets_are_refused_in_javas_words() {
+    fn malformed_secrets_return_javas_error_message() {
         for (text, expected) in [
             ("AAAA", Ok(3)),
             ("!", Err("Input byte[] should at least have 2 bytes for base64 bytes")),

@@ -90,7 +90,7 @@ impl Entries<OFFSET_ENTRY_BYTES> {
                 );
             }
         }
-        if length % OFFSET_ENTRY_BYTES != 0 {
+        if !length.is_multiple_of(OFFSET_ENTRY_BYTES) {
             bail!(
                 "Index file {name} is corrupt, found {length} bytes which is neither positive nor a multiple of {OFFSET_ENTRY_BYTES}"
             );
@@ -127,7 +127,7 @@ impl Entries<TIME_ENTRY_BYTES> {
                 );
             }
         }
-        if length % TIME_ENTRY_BYTES != 0 {
+        if !length.is_multiple_of(TIME_ENTRY_BYTES) {
             bail!(
                 "Time index file {name} is corrupt, found {length} bytes which is neither positive nor a multiple of {TIME_ENTRY_BYTES}"
             );

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn directories_are_told_in_the_order_of_kafka() {
+    fn directories_are_printed_in_kafkas_order() {
         let replica = |topic: &str, partition| ReplicaLog {
             partition: TopicPartition::new(topic, partition),
             size: 350,

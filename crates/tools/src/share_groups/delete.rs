@@ -7,7 +7,7 @@ use ottla_command_line::options::Options;
 use ottla_command_line::output;
 
 use super::list;
-use crate::consumer_groups::failure::{Failure, tell, tell_undeleted};
+use crate::consumer_groups::failure::{Failure, report_undeleted, tell};
 
 /// The package of the Java exceptions that the tool prints.
 const ERRORS: &str = "org.apache.kafka.common.errors";
@@ -39,7 +39,7 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
             "Deletion of requested share groups ({deleted}) was successful."
         ))?);
     }
-    tell_undeleted("share", &failed)?;
+    report_undeleted("share", &failed)?;
     if !deleted.is_empty() {
         output::line(format!("\nThese share groups were deleted successfully: {deleted}"))?;
     }

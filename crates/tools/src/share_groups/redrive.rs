@@ -16,7 +16,7 @@ use ottla_client::{ConsumerRecord, Producer, ProducerConfig, TopicPartition};
 use ottla_command_line::options::{Options, Stop};
 use ottla_command_line::output;
 
-use self::letter::{Letters, returned};
+use self::letter::{DeadLetterRecords, returned};
 use self::reader::Reader;
 use super::reset::current;
 use crate::consumer_groups::failure::Failure;
@@ -124,7 +124,7 @@ impl Redrive<'_> {
     /// Resends a batch of dead-letter records and waits for the acknowledgments.
     async fn send(&mut self, records: Vec<ConsumerRecord>) -> Result<(), Failure> {
         let mut deliveries = Vec::new();
-        for (partition, letters) in Letters::of(self.group, records).by_partition {
+        for (partition, letters) in DeadLetterRecords::of(self.group, records).by_partition {
             let mut held = 0..0;
             let is_own = self.own.contains_key(&partition);
             if is_own {

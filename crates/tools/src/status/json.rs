@@ -15,7 +15,7 @@ pub(super) fn json(looked: &Result<Health, Error>) -> Value {
     let facts = &health.facts;
     let gap =
         |gap: &Gap| json!({ "part": gap.part, "reason": gap.reason, "needs_person": gap.is_fault });
-    let status = if health.needs_person() { "needs-person" } else { "well" };
+    let status = if health.needs_attention() { "needs-person" } else { "well" };
     json!({
         "status": status,
         "time": moment(facts.now_ms),

@@ -14,7 +14,7 @@ const NODES_MAX: usize = 12;
 pub(super) fn screen(brokers: &str, health: &Health) -> String {
     let mut lines =
         vec![format!("{brokers}: {}", health.facts.summary().join(", ")), String::new()];
-    if !health.needs_person() {
+    if !health.needs_attention() {
         lines.push(format!("{}.", health.verdict()));
     }
     lines.extend(health.by_rule().flat_map(of_rule));

@@ -11,7 +11,7 @@ use ottla_java::order::sort_as_hash_map;
 
 use super::{describe, internal_topics, list};
 use crate::consumer_groups::delete::{delete_offsets_of, named_partitions};
-use crate::consumer_groups::failure::{Failure, tell_undeleted};
+use crate::consumer_groups::failure::{Failure, report_undeleted};
 use crate::consumer_groups::partitions;
 
 /// Deletes empty groups and, if requested, their internal topics.
@@ -46,7 +46,7 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
             Err(error) => failed.push((group, connect::exception(&error))),
         }
     }
-    tell_groups(&deleted, &failed)?;
+    report_groups(&deleted, &failed)?;
     topics.retain(|group, topics| deleted.contains(group) && !topics.is_empty());
     delete_topics(admin, topics).await
 }
@@ -68,14 +68,14 @@ fn quoted<'a>(groups: impl Iterator<Item = &'a String>) -> String {
     groups.map(|group| format!("'{group}'")).collect::<Vec<_>>().join(", ")
 }
 
-fn tell_groups(deleted: &[String], failed: &[(String, String)]) -> Result<(), Failure> {
+fn report_groups(deleted: &[String], failed: &[(String, String)]) -> Result<(), Failure> {
     let names = quoted(deleted.iter());
     if failed.is_empty() {
         return Ok(output::line(format!(
             "Deletion of requested streams groups ({names}) was successful."
         ))?);
     }
-    tell_undeleted("streams", failed)?;
+    report_undeleted("streams", failed)?;
     if !deleted.is_empty() {
         output::line(format!("\nThese streams groups were deleted successfully: {names}."))?;
     }

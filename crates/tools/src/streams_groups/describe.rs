@@ -26,7 +26,7 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
     for group in list::chosen(admin, options).await? {
         let description = description(admin, &group, with_topology).await?;
         let text = if with_topology {
-            are_all_told &= tell_topology(&description)?;
+            are_all_told &= print_topology(&description)?;
             continue;
         } else if options.has("members") {
             if description.group.members.is_empty() {
@@ -67,7 +67,7 @@ pub(super) async fn description(
 }
 
 /// Prints a stored description. Returns false if there is none.
-fn tell_topology(description: &StreamsGroupDescription) -> Result<bool, Failure> {
+fn print_topology(description: &StreamsGroupDescription) -> Result<bool, Failure> {
     let group = &description.group;
     let id = &group.group_id;
     let reason = match (group.topology_description_status, &group.topology_description) {

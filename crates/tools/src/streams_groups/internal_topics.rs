@@ -55,7 +55,7 @@ pub(super) async fn delete(
 }
 
 /// Reports internal topics that could not be deleted during an offset reset.
-pub(super) fn tell_failures(group: &str, failed: &[(String, ApiError)]) -> Result<(), Failure> {
+pub(super) fn report_failures(group: &str, failed: &[(String, ApiError)]) -> Result<(), Failure> {
     let Some((_, refusal)) = failed.first() else { return Ok(()) };
     let reason = match refusal.code {
         ErrorCode::UnknownTopicOrPartition => "failed because the topics do not exist.".to_owned(),

@@ -62,7 +62,7 @@ async fn reset_inactive(
         };
         if !topics.is_empty() {
             let failed = internal_topics::delete(admin, &topics).await?;
-            internal_topics::tell_failures(group, &failed)?;
+            internal_topics::report_failures(group, &failed)?;
         }
     }
     Ok(plan)

@@ -135,8 +135,8 @@ impl Writer {
     pub fn end_frame(&mut self, frame: Frame) -> Result<(), EncodeError> {
         let length = signed_length(self.len() - frame.len_before)?;
         if self.mode != Mode::Counting {
-            let place = &mut self.buffer[frame.position..frame.position + 4];
-            place.copy_from_slice(&length.to_be_bytes());
+            let length_prefix = &mut self.buffer[frame.position..frame.position + 4];
+            length_prefix.copy_from_slice(&length.to_be_bytes());
         }
         Ok(())
     }

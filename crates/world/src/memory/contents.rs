@@ -168,7 +168,7 @@ fn pieces(
         let (part, later) = rest.split_at(room.min(rest.len()));
         let start = position;
         rest = later;
-        position = position + part.len();
+        position += part.len();
         Some((start, part))
     })
 }

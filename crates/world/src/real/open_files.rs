@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn returned_limit_is_in_force() {
+    fn returned_limit_is_the_effective_limit() {
         let raised = raise_open_files_limit();
         assert_eq!(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX), raised);
     }

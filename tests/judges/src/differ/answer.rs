@@ -10,7 +10,7 @@ use ottla_wire::{ApiKey, ErrorCode};
 
 /// Response to a request, or its absence.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Answer {
+pub enum ResponseOutcome {
     /// A response.
     Body(Tree),
     /// The connection was closed.
@@ -21,15 +21,20 @@ pub enum Answer {
     Unreadable(String),
 }
 
-impl Answer {
+impl ResponseOutcome {
     /// Decodes what the socket received for a request.
-    pub fn read(received: Received, api: ApiKey, version: i16, correlation_id: i32) -> Answer {
+    pub fn read(
+        received: Received,
+        api: ApiKey,
+        version: i16,
+        correlation_id: i32,
+    ) -> ResponseOutcome {
         match received {
-            Received::Closed => Answer::Closed,
-            Received::Nothing => Answer::Silent,
+            Received::Closed => ResponseOutcome::Closed,
+            Received::Nothing => ResponseOutcome::Silent,
             Received::Frame(frame) => match body(&frame, api, version, correlation_id) {
-                Ok(tree) => Answer::Body(tree),
-                Err(reason) => Answer::Unreadable(reason),
+                Ok(tree) => ResponseOutcome::Body(tree),
+                Err(reason) => ResponseOutcome::Unreadable(reason),
             },
         }
     }
@@ -37,10 +42,10 @@ impl Answer {
     /// Converts any outcome to a tree, so that two outcomes can always be compared.
     pub fn into_tree(self) -> Tree {
         match self {
-            Answer::Body(tree) => tree,
-            Answer::Closed => Tree::Text("the connection is closed".to_owned()),
-            Answer::Silent => Tree::Text("no answer".to_owned()),
-            Answer::Unreadable(reason) => Tree::Text(format!("unreadable: {reason}")),
+            ResponseOutcome::Body(tree) => tree,
+            ResponseOutcome::Closed => Tree::Text("the connection is closed".to_owned()),
+            ResponseOutcome::Silent => Tree::Text("no answer".to_owned()),
+            ResponseOutcome::Unreadable(reason) => Tree::Text(format!("unreadable: {reason}")),
         }
     }
 }

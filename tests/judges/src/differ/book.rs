@@ -61,7 +61,7 @@ pub struct Step {
     /// A field and its expected value. The step is retried until the field has that value.
     pub until: Option<(String, String)>,
     /// Whether the step is retried while a coordinator is busy.
-    pub patient: bool,
+    pub retry_while_busy: bool,
     /// Whether the step is only setup for the case.
     pub is_setup: bool,
     /// Whether the case continues if the response lacks the values in `learn`.
@@ -208,7 +208,7 @@ impl Case {
             // A denied request returns no values to remember, and has no effect to wait for.
             step.may_learn_nothing = true;
             step.until = None;
-            step.patient = false;
+            step.retry_while_busy = false;
         }
         self
     }
@@ -226,7 +226,7 @@ impl Case {
             may_not_fit: false,
             correlation_id: None,
             until: None,
-            patient: false,
+            retry_while_busy: false,
             is_setup: false,
             may_learn_nothing: false,
         });
@@ -260,8 +260,8 @@ impl Step {
     }
 
     /// Retries while a coordinator is loading or completing a transaction.
-    pub fn patient(&mut self) -> &mut Step {
-        self.patient = true;
+    pub fn retry_while_busy(&mut self) -> &mut Step {
+        self.retry_while_busy = true;
         self
     }
 

@@ -20,17 +20,17 @@ const SETTLE_PAUSE: Duration = Duration::from_millis(20);
 const SETTLE_ATTEMPTS_MIN: u32 = 50;
 
 /// Timeout for a step that waits for a condition.
-const PATIENCE: Duration = Duration::from_secs(5);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Timeout for a coordinator to load. No case tests the loading error itself.
-const LOADING_PATIENCE: Duration = Duration::from_secs(60);
+const LOADING_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// COORDINATOR_LOAD_IN_PROGRESS. Any request can get it, because Kafka advertises a coordinator
 /// before it has loaded.
 const LOADING: i16 = 14;
 /// The errors of a busy coordinator: `LOADING`, CONCURRENT_TRANSACTIONS, COORDINATOR_NOT_AVAILABLE
 /// and NOT_COORDINATOR.
-const AT_WORK: [i16; 4] = [LOADING, 51, 15, 16];
+const COORDINATOR_BUSY_ERRORS: [i16; 4] = [LOADING, 51, 15, 16];
 
 /// Read-only requests.
 const READING: [ApiKey; 22] = [
@@ -120,7 +120,7 @@ impl Play {
                 again.get(&first.step).is_some_and(|second| {
                     let found = differences(step.api, &second.kafka, &first.ottla);
                     self.judge(case, step, &found).is_empty()
-                }) && first.differences.iter().all(|found| found.path != mistake_on("ottla"));
+                }) && first.differences.iter().all(|found| found.path != case_error_path("ottla"));
             if is_settled {
                 println!("Kafka differs from itself in {}", place(case, step));
                 self.outcome.passed += 1;
@@ -215,13 +215,13 @@ impl Play {
         }
         let mut mistakes = Vec::new();
         for (index, (name, side)) in [("kafka", kafka), ("ottla", ottla)].into_iter().enumerate() {
-            let tree = at_last(side, step)?;
+            let tree = await_response(side, step)?;
             let learned = side.learn(step, &tree);
             let missing =
                 side.known.take_missing().into_iter().map(|name| format!("unknown {name}"));
             let wrong = missing.chain(learned.err()).filter(|_| !step.may_learn_nothing);
             mistakes.extend(wrong.map(|reason| Difference {
-                path: mistake_on(name),
+                path: case_error_path(name),
                 kafka: reason,
                 ottla: String::new(),
             }));
@@ -271,17 +271,17 @@ fn place(case: &Case, step: &Step) -> String {
 }
 
 /// Returns the path used to report that a response lacked a value that the case needs.
-fn mistake_on(side: &str) -> String {
+fn case_error_path(side: &str) -> String {
     format!("the case on {side}")
 }
 
 /// Returns a side's response, retrying until the step's wait condition is met.
-fn at_last(side: &mut Side, step: &Step) -> Result<Tree> {
+fn await_response(side: &mut Side, step: &Step) -> Result<Tree> {
     let begun = Instant::now();
     loop {
         let tree = side.receive(step)?.into_tree();
-        let patience = if has_code(&tree, &[LOADING]) { LOADING_PATIENCE } else { PATIENCE };
-        if begun.elapsed() > patience || !is_early(step, &tree) {
+        let timeout = if has_code(&tree, &[LOADING]) { LOADING_TIMEOUT } else { WAIT_TIMEOUT };
+        if begun.elapsed() > timeout || !is_early(step, &tree) {
             return Ok(tree);
         }
         thread::sleep(SETTLE_PAUSE);
@@ -292,8 +292,8 @@ fn at_last(side: &mut Side, step: &Step) -> Result<Tree> {
 /// Returns whether the response does not yet meet the step's wait condition.
 fn is_early(step: &Step, tree: &Tree) -> bool {
     let leaves = tree.leaves();
-    let awaited: &[i16] = match (step.patient, step.mode) {
-        (true, _) => &AT_WORK,
+    let awaited: &[i16] = match (step.retry_while_busy, step.mode) {
+        (true, _) => &COORDINATOR_BUSY_ERRORS,
         (false, Mode::Ask) => &[LOADING],
         (false, _) => &[],
     };

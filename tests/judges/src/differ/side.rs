@@ -1,6 +1,6 @@
 //! The two servers under comparison, each with its connections and remembered response values.
 
-use super::answer::{Answer, correlation_id};
+use super::answer::{ResponseOutcome, correlation_id};
 use super::book::{Mode, Step};
 use super::connection::{Connection, Received};
 use super::known::Known;
@@ -128,22 +128,26 @@ impl Side {
     }
 
     /// Waits for a step's response.
-    pub fn receive(&mut self, step: &Step) -> Result<Answer> {
+    pub fn receive(&mut self, step: &Step) -> Result<ResponseOutcome> {
         let begun = self.begun.entry(step.connection.clone()).or_default();
         let id = begun.pop_front().context("nothing was begun on this connection")?;
         let received = self.connection(&step.connection).receive()?;
         if let (Mode::Probe, Received::Frame(frame)) = (step.mode, &received) {
             if correlation_id(frame) == Some(id + 1) {
-                return Ok(Answer::Silent);
+                return Ok(ResponseOutcome::Silent);
             }
             self.connection(&step.connection).receive()?;
         }
         if received == Received::Closed {
             self.begun.remove(&step.connection);
         }
-        let mut answer =
-            Answer::read(received, step.api, step.version, step.correlation_id.unwrap_or(id));
-        if let Answer::Body(Tree::Struct(fields)) = &mut answer
+        let mut answer = ResponseOutcome::read(
+            received,
+            step.api,
+            step.version,
+            step.correlation_id.unwrap_or(id),
+        );
+        if let ResponseOutcome::Body(Tree::Struct(fields)) = &mut answer
             && step.learn.is_empty()
         {
             without_instance_hash(fields);

@@ -9,15 +9,15 @@ use rustix::io::Errno;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
 /// Signals when a watched process exits.
-pub struct Bell {
+pub struct ExitWatcher {
     ringer: Sender<()>,
     rung: Receiver<()>,
 }
 
-impl Bell {
-    pub fn new() -> Bell {
+impl ExitWatcher {
+    pub fn new() -> ExitWatcher {
         let (ringer, rung) = channel();
-        Bell { ringer, rung }
+        ExitWatcher { ringer, rung }
     }
 
     /// Watches a process without reaping it, so its owner can still read the exit status.
@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn an_end_is_heard_at_once_and_its_status_stays() {
-        let bell = Bell::new();
+        let bell = ExitWatcher::new();
         let mut child =
             Command::new("cat").stdin(Stdio::piped()).spawn().expect("cat can be started");
         bell.watch(&child);

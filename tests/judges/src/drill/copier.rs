@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus};
 use tooling::{last_lines, spawn_logged};
 
-use super::round::{GROUP, Ground, INPUT, OUTPUT};
+use super::round::{GROUP, INPUT, OUTPUT, TestEnvironment};
 
 /// The copiers' transaction timeout.
 const TRANSACTION_TIMEOUT_MS: &str = "15000";
@@ -39,7 +39,7 @@ impl Copier {
 
     /// Returns the command for copier `number`, which is also its partition if it uses manual
     /// assignment.
-    fn command(self, ground: &Ground, bootstrap: &str, number: usize) -> Command {
+    fn command(self, ground: &TestEnvironment, bootstrap: &str, number: usize) -> Command {
         let id = format!("copier-{number}");
         let partition = number.to_string();
         if self == Copier::Java {
@@ -81,7 +81,7 @@ pub struct Worker {
 impl Worker {
     pub fn start(
         copier: Copier,
-        ground: &Ground,
+        ground: &TestEnvironment,
         bootstrap: &str,
         number: usize,
     ) -> Result<Worker> {
@@ -92,7 +92,7 @@ impl Worker {
     }
 
     /// If the process has exited, counts the exit and restarts it.
-    pub fn tend(&mut self, ground: &Ground, bootstrap: &str) -> Result<()> {
+    pub fn tend(&mut self, ground: &TestEnvironment, bootstrap: &str) -> Result<()> {
         let Some(status) = self.ended()? else { return Ok(()) };
         if status.success() {
             self.ends += 1;
@@ -103,7 +103,7 @@ impl Worker {
     }
 
     /// Kills the process with SIGKILL and restarts it.
-    pub fn kill_and_start(&mut self, ground: &Ground, bootstrap: &str) -> Result<()> {
+    pub fn kill_and_start(&mut self, ground: &TestEnvironment, bootstrap: &str) -> Result<()> {
         self.child.kill()?;
         self.child.wait()?;
         self.restart(ground, bootstrap)
@@ -113,7 +113,7 @@ impl Worker {
         Ok(self.child.try_wait()?)
     }
 
-    fn restart(&mut self, ground: &Ground, bootstrap: &str) -> Result<()> {
+    fn restart(&mut self, ground: &TestEnvironment, bootstrap: &str) -> Result<()> {
         let mut command = self.copier.command(ground, bootstrap, self.number);
         self.child = spawn_logged(&mut command, &self.log)?;
         ground.bell.watch(&self.child);

@@ -9,11 +9,11 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::bell::Bell;
-use super::round::{Ground, INPUT};
+use super::bell::ExitWatcher;
+use super::round::{INPUT, TestEnvironment};
 
 /// Time allowed for flushing buffered records, which covers the delivery timeout.
-const END_PATIENCE: Duration = Duration::from_secs(130);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(130);
 
 /// Position of a record: partition and offset.
 pub type Place = (i32, i64);
@@ -25,7 +25,7 @@ pub struct Feed {
 }
 
 impl Feed {
-    pub fn start(ground: &Ground, bootstrap: &str, rate: u64) -> Result<Feed> {
+    pub fn start(ground: &TestEnvironment, bootstrap: &str, rate: u64) -> Result<Feed> {
         let settings = ground.folder.join("feed.properties");
         // The tool disables retries by default, which would also disable idempotence.
         let lines = "enable.idempotence=true\nretries=2147483647\ndelivery.timeout.ms=120000\n\
@@ -48,10 +48,10 @@ impl Feed {
     }
 
     /// Stops the producer with SIGTERM. Returns the acknowledged values by partition and offset.
-    pub fn end(mut self, bell: &Bell) -> Result<HashMap<Place, String>> {
+    pub fn end(mut self, bell: &ExitWatcher) -> Result<HashMap<Place, String>> {
         let pid = self.child.id().to_string();
         ensure!(Command::new("kill").arg(pid).status()?.success(), "cannot end the producer");
-        let deadline = Instant::now() + END_PATIENCE;
+        let deadline = Instant::now() + FLUSH_TIMEOUT;
         while self.child.try_wait()?.is_none() {
             ensure!(Instant::now() < deadline, "the producer did not end");
             bell.wait(deadline);

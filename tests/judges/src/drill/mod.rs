@@ -19,7 +19,7 @@ use std::time::Duration;
 use tooling::{Clients, Outcome, cache_folder};
 
 use copier::Copier;
-use round::{Ground, Plan};
+use round::{Plan, TestEnvironment};
 
 /// The levels of `transaction.version` that a cluster can have.
 const TRANSACTION_VERSIONS: [u8; 3] = [0, 1, 2];
@@ -56,7 +56,8 @@ pub struct Options {
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
     let copiers = if options.only.is_empty() { &Copier::ALL[..] } else { &options.only };
-    let ground = Ground::prepare(&clients, options.binary.as_deref(), copiers, options.keep)?;
+    let ground =
+        TestEnvironment::prepare(&clients, options.binary.as_deref(), copiers, options.keep)?;
     let versions =
         if options.versions.is_empty() { &TRANSACTION_VERSIONS[..] } else { &options.versions };
     let plans = versions.iter().flat_map(|version| {
@@ -74,7 +75,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     outcome.close("drills failed")
 }
 
-fn carry_out(ground: &Ground, plans: impl Iterator<Item = Plan>) -> Outcome {
+fn carry_out(ground: &TestEnvironment, plans: impl Iterator<Item = Plan>) -> Outcome {
     let mut outcome = Outcome::default();
     for plan in plans {
         match round::run(ground, &plan) {

@@ -8,11 +8,11 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use tooling::{CLUSTER_ID, last_lines, spawn_logged};
 
-use super::bell::Bell;
+use super::bell::ExitWatcher;
 use super::copier::LOG_LINES;
-use super::round::Ground;
+use super::round::TestEnvironment;
 
-const START_PATIENCE: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Polling interval while waiting for the node to listen, since there is no event for that.
 const CONNECT_AGAIN: Duration = Duration::from_millis(10);
 
@@ -26,7 +26,7 @@ pub struct Node {
 
 impl Node {
     /// Formats a directory in `folder` with this level of transaction.version, and starts a node on it.
-    pub fn start(ground: &Ground, transaction_version: u8) -> Result<Node> {
+    pub fn start(ground: &TestEnvironment, transaction_version: u8) -> Result<Node> {
         let binary = &ground.binary;
         let folder = &ground.folder;
         let address = address();
@@ -65,7 +65,7 @@ impl Node {
     }
 
     /// Kills the node with SIGKILL and restarts it immediately.
-    pub fn kill_and_start(&mut self, bell: &Bell) -> Result<()> {
+    pub fn kill_and_start(&mut self, bell: &ExitWatcher) -> Result<()> {
         if let Some(status) = self.child.try_wait()? {
             bail!("the node had ended by itself, {status}:\n{}", self.log());
         }
@@ -85,8 +85,8 @@ impl Node {
     }
 
     /// Waits until the node accepts connections.
-    pub fn wait(&mut self, bell: &Bell) -> Result<()> {
-        let deadline = Instant::now() + START_PATIENCE;
+    pub fn wait(&mut self, bell: &ExitWatcher) -> Result<()> {
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
         while TcpStream::connect(&self.address).is_err() {
             self.check()?;
             ensure!(Instant::now() < deadline, "the node did not start:\n{}", self.log());

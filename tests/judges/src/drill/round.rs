@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use tooling::{Clients, example, ottla_binary};
 
-use super::bell::Bell;
+use super::bell::ExitWatcher;
 use super::copier::{Copier, Worker};
 use super::draw::Draw;
 use super::feed::Feed;
@@ -26,10 +26,10 @@ const KILL_MS: (u64, u64) = (1_500, 6_000);
 /// On average, one in this many node kills also kills a copier.
 const COPIER_ONCE_IN: u64 = 5;
 /// Timeout for copying the remaining records after the last kill.
-const FINISH_PATIENCE: Duration = Duration::from_secs(240);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Paths and addresses of the run.
-pub struct Ground {
+pub struct TestEnvironment {
     pub folder: PathBuf,
     pub binary: PathBuf,
     pub python: PathBuf,
@@ -38,7 +38,7 @@ pub struct Ground {
     /// The copier in Rust.
     pub rust_copier: PathBuf,
     /// Signals when one of the test's processes exits.
-    pub bell: Bell,
+    pub bell: ExitWatcher,
     jars: String,
     keep: bool,
 }
@@ -60,7 +60,7 @@ impl fmt::Display for Plan {
     }
 }
 
-impl Ground {
+impl TestEnvironment {
     /// Installs the clients and copies Ottla's programs, so that a concurrent build cannot affect
     /// the run.
     pub fn prepare(
@@ -68,7 +68,7 @@ impl Ground {
         binary: Option<&Path>,
         copiers: &[Copier],
         keep: bool,
-    ) -> Result<Ground> {
+    ) -> Result<TestEnvironment> {
         clients.kcat()?;
         let jars = clients.jars()?;
         let python = clients.python()?;
@@ -84,8 +84,8 @@ impl Ground {
         if copiers.contains(&Copier::Ottla) {
             fs::copy(example(from, "copy-with-ottla")?, &rust_copier)?;
         }
-        let bell = Bell::new();
-        Ok(Ground { folder, binary, python, programs, rust_copier, bell, jars, keep })
+        let bell = ExitWatcher::new();
+        Ok(TestEnvironment { folder, binary, python, programs, rust_copier, bell, jars, keep })
     }
 
     /// Returns a command that runs a Kafka class in a small JVM.
@@ -105,7 +105,7 @@ impl Ground {
     }
 }
 
-impl Drop for Ground {
+impl Drop for TestEnvironment {
     fn drop(&mut self) {
         if self.keep {
             println!("kept: {}", self.folder.display());
@@ -117,7 +117,7 @@ impl Drop for Ground {
 }
 
 /// Runs one crash test and returns its statistics.
-pub fn run(ground: &Ground, plan: &Plan) -> Result<Verdict> {
+pub fn run(ground: &TestEnvironment, plan: &Plan) -> Result<Verdict> {
     for leftover in fs::read_dir(&ground.folder)?.flatten() {
         let path = leftover.path();
         if path.is_dir() {
@@ -150,7 +150,12 @@ pub fn run(ground: &Ground, plan: &Plan) -> Result<Verdict> {
 }
 
 /// Kills the node every few seconds, and now and then a copier, until the time is up.
-fn harass(ground: &Ground, plan: &Plan, node: &mut Node, workers: &mut [Worker]) -> Result<u64> {
+fn harass(
+    ground: &TestEnvironment,
+    plan: &Plan,
+    node: &mut Node,
+    workers: &mut [Worker],
+) -> Result<u64> {
     let mut draw = Draw::new(plan.seed);
     let end = Instant::now() + plan.lasting;
     let mut kills = 0;
@@ -177,9 +182,9 @@ fn harass(ground: &Ground, plan: &Plan, node: &mut Node, workers: &mut [Worker])
 
 /// Waits, after the input and the kills have stopped, until each copier has reached the end of the
 /// input in a process that started after the last record.
-fn finish(ground: &Ground, node: &mut Node, workers: &mut [Worker]) -> Result<()> {
+fn finish(ground: &TestEnvironment, node: &mut Node, workers: &mut [Worker]) -> Result<()> {
     let ends: Vec<u64> = workers.iter().map(|worker| worker.ends).collect();
-    let deadline = Instant::now() + FINISH_PATIENCE;
+    let deadline = Instant::now() + FINISH_TIMEOUT;
     let is_done = |worker: &Worker| worker.ends >= ends[worker.number()] + 2;
     while !workers.iter().all(is_done) {
         node.check()?;

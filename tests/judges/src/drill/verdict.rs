@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::copier::Copier;
 use super::feed::Place;
-use super::round::{Ground, INPUT, OUTPUT};
+use super::round::{INPUT, OUTPUT, TestEnvironment};
 
 /// Markers are written after the commit response, so the last output records may become visible
 /// slightly later.
@@ -49,7 +49,7 @@ type Topic = BTreeMap<i32, Vec<Read>>;
 
 /// Returns an error if a record is missing, duplicated, reordered or changed.
 pub fn reach(
-    ground: &Ground,
+    ground: &TestEnvironment,
     address: &str,
     copier: Copier,
     acked: &HashMap<Place, String>,
@@ -71,7 +71,7 @@ pub fn reach(
 
 /// Waits until `records` records are readable in the output. The later comparison reports any that
 /// are still missing.
-fn await_records(ground: &Ground, address: &str, records: usize) -> Result<()> {
+fn await_records(ground: &TestEnvironment, address: &str, records: usize) -> Result<()> {
     let deadline = Instant::now() + LATE;
     let mut reader = Command::new("kcat")
         .args(["-C", "-b", address, "-t", OUTPUT, "-o", "beginning", "-q"])

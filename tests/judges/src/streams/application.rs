@@ -13,13 +13,13 @@ use super::results::OUTPUTS;
 use super::stage::Stage;
 
 /// Interval between progress checks.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// An application is considered finished after this long without new output, which is many commit
 /// intervals.
 const QUIET: Duration = Duration::from_secs(3);
 /// Timeout for processing the whole input.
-const PATIENCE: Duration = Duration::from_secs(600);
-const STOP_PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(600);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(90);
 const SETTINGS: [&str; 4] = [
     "processing.guarantee=exactly_once_v2",
     "commit.interval.ms=100",
@@ -71,7 +71,7 @@ impl<'a> Application<'a> {
     /// Kills each instance once with SIGKILL during processing, and restarts it immediately.
     /// Returns the percentage of the input that was processed at each kill.
     pub fn kill_in_turn(&mut self) -> Result<Vec<i64>> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let parts = i64::try_from(self.instances.len())? + 1;
         let mut kills = Vec::new();
         for at in 0..self.instances.len() {
@@ -89,7 +89,7 @@ impl<'a> Application<'a> {
                     self.id,
                     self.tail()
                 );
-                thread::sleep(LOOK_AGAIN);
+                thread::sleep(POLL_INTERVAL);
             };
             self.instances[at].kill_and_start()?;
             kills.push(done);
@@ -100,7 +100,7 @@ impl<'a> Application<'a> {
     /// Waits until the instances are running and every streams group member with one of these
     /// client ID prefixes has active tasks.
     pub fn await_tasks(&mut self, clients: &[&str]) -> Result<()> {
-        let deadline = Instant::now() + STOP_PATIENCE;
+        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         loop {
             self.check()?;
             let members = self.stage.members(self.id);
@@ -116,13 +116,13 @@ impl<'a> Application<'a> {
                 "{clients:?} lack tasks:\n{members}\n{}",
                 self.tail()
             );
-            thread::sleep(LOOK_AGAIN);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Waits until the whole input is processed and no more output appears.
     pub fn settle(&mut self) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let mut ends = String::new();
         let mut since = Instant::now();
         loop {
@@ -145,7 +145,7 @@ impl<'a> Application<'a> {
                     self.tail()
                 );
             }
-            thread::sleep(LOOK_AGAIN);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 
@@ -156,11 +156,11 @@ impl<'a> Application<'a> {
             let pid = instance.child.id().to_string();
             ensure!(Command::new("kill").arg(pid).status()?.success(), "cannot end {}", self.id);
         }
-        let deadline = Instant::now() + STOP_PATIENCE;
+        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         for instance in &mut self.instances {
             while instance.child.try_wait()?.is_none() {
                 ensure!(Instant::now() < deadline, "{} did not end:\n{}", self.id, instance.tail());
-                thread::sleep(LOOK_AGAIN);
+                thread::sleep(POLL_INTERVAL);
             }
         }
         Ok(())
@@ -225,13 +225,13 @@ impl Instance {
 
     /// Waits for the instance to exit. Returns `None` on timeout.
     pub fn failure(mut self) -> Result<Option<String>> {
-        let deadline = Instant::now() + STOP_PATIENCE;
+        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         while Instant::now() < deadline {
             if let Some(status) = self.child.try_wait()? {
                 ensure!(!status.success(), "it ended without an error:\n{}", self.tail());
                 return Ok(Some(self.tail()));
             }
-            thread::sleep(LOOK_AGAIN);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(None)
     }

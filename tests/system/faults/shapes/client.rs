@@ -12,7 +12,7 @@ use super::model::PartitionId;
 use super::nodes::Nodes;
 use super::problem::{Attempt, Problem, check_code, eventually};
 use crate::harness::client::Client;
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 /// The time for which a request is retried while its partition or coordinator may be unavailable.
 const BEST_EFFORT_TIMEOUT: Duration = Duration::from_millis(400);
@@ -48,7 +48,7 @@ impl<'a> ClusterClient<'a> {
     }
 
     fn timeout(&self) -> Duration {
-        if self.is_best_effort { BEST_EFFORT_TIMEOUT } else { PATIENCE }
+        if self.is_best_effort { BEST_EFFORT_TIMEOUT } else { WAIT_TIMEOUT }
     }
 
     /// Returns the timeout to put into a request.

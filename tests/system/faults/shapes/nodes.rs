@@ -15,7 +15,7 @@ use super::problem::{Attempt, Problem, always, eventually};
 use super::shape::Shape;
 use crate::harness::cluster::{Voters, format};
 use crate::harness::node::{Node, Setup};
-use crate::harness::wait::PATIENCE;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 const BROKER_BASE_PORT: u16 = 9100;
 const CONTROLLER_BASE_PORT: u16 = 9200;
@@ -165,7 +165,7 @@ impl Nodes {
         }
         for ((id, process), was_serving) in ids.iter().zip(&mut processes).zip(were_serving) {
             let node = process.running.as_mut().expect("the node was signaled");
-            let status = retry(PATIENCE, || {
+            let status = retry(WAIT_TIMEOUT, || {
                 node.exit_status()
                     .ok_or_else(|| Problem::Transient(format!("node {id} does not exit")))
             })?;
@@ -215,7 +215,7 @@ impl Nodes {
 
     /// Waits until every running node is ready.
     pub fn await_startup(&self) -> Attempt<()> {
-        self.retry(PATIENCE, || {
+        self.retry(WAIT_TIMEOUT, || {
             let mut starting = self.shape.node_ids();
             starting.retain(|id| self.is_running(*id) && !self.is_serving(*id));
             eventually!(starting.is_empty(), "nodes {starting:?} do not complete their startup");

@@ -35,7 +35,7 @@ pub fn unregister(company: &mut Company, random: &mut Random) {
     let id = nodes::any(random);
     company.cluster.stop(id);
     // This is rejected until the controller has noticed that the node is down.
-    company.cluster.tool_in_time(id, "cluster", &["unregister", "--id", &id.to_string()]);
+    company.cluster.retry_tool(id, "cluster", &["unregister", "--id", &id.to_string()]);
     come_back_empty(company, id);
 }
 

@@ -36,7 +36,7 @@ pub fn cut_off_node(company: &mut Company, random: &mut Random) {
     let network = company.network.as_ref().expect("the event is possible");
     network.cut_off(nodes::any(random), &company.cluster.addresses());
     pass(OUTAGE);
-    network.mend();
+    network.heal();
     nodes::all_in_sync(company);
 }
 
@@ -44,7 +44,7 @@ fn cut_off(company: &mut Company, part: i32) {
     let network = company.network.as_ref().expect("the event is possible");
     network.isolate(&[part], &company.cluster.addresses());
     pass(OUTAGE);
-    network.mend();
+    network.heal();
 }
 
 /// Takes all brokers down for the length of an outage.
@@ -61,7 +61,7 @@ pub fn add_column_without_registry(company: &mut Company) {
     network.isolate(&[STREAMS, SQL], &registry);
     company.change_input(Writer::add_column);
     pass(MOMENT);
-    company.network.as_ref().expect("as before").mend();
+    company.network.as_ref().expect("as before").heal();
 }
 
 /// Restarts the SQL server while the registry is down, although its statements refer to schemas.

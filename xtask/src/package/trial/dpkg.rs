@@ -16,9 +16,12 @@ const SETTINGS: &str = "/etc/ottla/server.properties";
 const UNIT: &str = "usr/lib/systemd/system/ottla.service";
 
 /// Tests a fresh installation.
-pub fn of_package(mut machine: Machine, debian: &Path) -> Result<()> {
-    let told = install(&mut machine, debian)?;
-    ensure!(told.contains("start the node by hand"), "no word on how to start it:\n{told}");
+pub fn test_package(mut machine: Machine, debian: &Path) -> Result<()> {
+    let dpkg_output = install(&mut machine, debian)?;
+    ensure!(
+        dpkg_output.contains("start the node by hand"),
+        "no word on how to start it:\n{dpkg_output}"
+    );
     let files = [
         "doc/ottla/README.md",
         "ottla/monitoring/grafana-dashboard.json",
@@ -33,7 +36,7 @@ pub fn of_package(mut machine: Machine, debian: &Path) -> Result<()> {
 
 /// Verifies the systemd unit against this machine's units, with `ExecStart` pointing into the
 /// scratch root.
-pub fn of_unit(root: &Path) -> Result<()> {
+pub fn test_unit(root: &Path) -> Result<()> {
     let unit = fs::read_to_string(root.join(UNIT))?;
     let program = format!("ExecStart={}/usr/bin/ottla", root.display());
     let path = root.join("ottla.service");
@@ -49,7 +52,7 @@ pub fn of_unit(root: &Path) -> Result<()> {
 
 /// Tests an upgrade over a running node that has records, a consumer group, an edited configuration
 /// file and dynamic settings.
-pub fn of_upgrade(mut machine: Machine, earlier: &Path, debian: &Path) -> Result<()> {
+pub fn test_upgrade(mut machine: Machine, earlier: &Path, debian: &Path) -> Result<()> {
     install(&mut machine, earlier)?;
     let path = machine.inside(SETTINGS);
     let changed = machine.adapt(&fs::read_to_string(&path)?) + "message.max.bytes=7654321\n";

@@ -14,17 +14,17 @@ pub(in crate::api) async fn take_unresolvable(
     request: &mut AlterClientQuotasRequest,
 ) -> Vec<(usize, response::EntryData)> {
     let mut refused = Vec::new();
-    for (place, entry) in request.entries.iter().enumerate() {
+    for (index, entry) in request.entries.iter().enumerate() {
         if let Some(host) = host(entry)
             && !is_resolvable(host).await
         {
-            refused.push((place, answer(entry, host)));
+            refused.push((index, answer(entry, host)));
         }
     }
-    let mut place = 0;
+    let mut index = 0;
     request.entries.retain(|_| {
-        let is_refused = refused.iter().any(|(refused, _)| *refused == place);
-        place += 1;
+        let is_refused = refused.iter().any(|(refused, _)| *refused == index);
+        index += 1;
         !is_refused
     });
     refused

@@ -33,7 +33,7 @@ pub(crate) fn describe_configs(
     request: &DescribeConfigsRequest,
 ) -> Result<DescribeConfigsResponse, String> {
     if request.resources.iter().any(|one| ResourceType::from_code(one.resource_type).is_none()) {
-        return Ok(misunderstood(request));
+        return Ok(unknown_type_response(request));
     }
     let form = OptionalParts {
         synonyms: request.include_synonyms,
@@ -69,13 +69,13 @@ pub(crate) fn describe_configs(
     };
     let mut results = Vec::with_capacity(request.resources.len());
     let mut seen = HashSet::new();
-    let mut conjured = ResponseBudget::new();
+    let mut budget = ResponseBudget::new();
     for resource in &request.resources {
         let result = result(resource);
         // Any string is a valid group name and a broker ID has many spellings, so these resources
         // always count against the budget.
         if !is_kept(resource) || !seen.insert((resource.resource_type, &resource.resource_name)) {
-            conjured.take(result.configs.iter().map(weight).sum())?;
+            budget.take(result.configs.iter().map(weight).sum())?;
         }
         results.push(result);
     }
@@ -95,7 +95,7 @@ fn refusal(
 }
 
 /// Builds the response to a request with an unknown resource type. Every resource gets an error.
-fn misunderstood(request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
+fn unknown_type_response(request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
     let results = request.resources.iter().map(|resource| DescribeConfigsResult {
         error_code: ErrorCode::InvalidRequest.code(),
         error_message: Some(ErrorCode::InvalidRequest.message().to_owned()),
@@ -184,13 +184,13 @@ fn topic_configs(
     let settings = broker.settings();
     let own: Option<&Values> = image.configs.topic(name).map(AsRef::as_ref);
     let entry = |entry: &TopicKey| {
-        let layers = resolve::topic_told(entry, own, settings.values.layers());
+        let layers = resolve::described_topic_layers(entry, own, settings.values.layers());
         DescribeConfigsResourceResult {
             value: Some(resolve::topic_value(entry, own, settings.values.layers())),
             ..describe(&entry.key, layers, false, form)
         }
     };
-    Ok(topic::told_of(own).map(entry).collect())
+    Ok(topic::described_keys(own).map(entry).collect())
 }
 
 /// Describes a group's settings. The group does not have to exist yet.
@@ -257,7 +257,9 @@ fn broker_configs(broker: &Broker, form: OptionalParts) -> Vec<DescribeConfigsRe
     let settings = broker.settings();
     let of_table = broker_keys::all()
         .filter(|entry| !broker_keys::is_of_plug_in(entry.key.name))
-        .filter(|entry| !is_told_when_set(entry) || settings.values.is_dynamic(entry.key.name))
+        .filter(|entry| {
+            !is_listed_only_when_set(entry) || settings.values.is_dynamic(entry.key.name)
+        })
         .map(|entry| {
             let synonyms = broker_keys::synonyms(entry.key.name);
             let layers = resolve::broker(&entry.key, synonyms, settings.values.layers());
@@ -303,7 +305,7 @@ fn own_value(key: &Key, layers: &[Layer]) -> Option<String> {
 
 /// Returns true for Kafka's broker quota settings, which are dynamic-only and are listed only when
 /// set.
-fn is_told_when_set(entry: &broker_keys::BrokerKey) -> bool {
+fn is_listed_only_when_set(entry: &broker_keys::BrokerKey) -> bool {
     broker_keys::QUOTAS.contains(&entry.key.name)
 }
 

@@ -34,7 +34,7 @@ pub(in crate::api) fn take_refused(
     let concerns = |resource: &AlterConfigsResource| {
         resource.resource_type == ResourceType::Broker.code()
             && resource.resource_name == own_id
-            && resource.configs.iter().any(|config| is_judged(&config.name))
+            && resource.configs.iter().any(|config| is_validated_locally(&config.name))
     };
     if !request.resources.iter().any(concerns)
         || !context.may_on_cluster(broker, Operation::AlterConfigs)
@@ -62,7 +62,7 @@ pub(in crate::api) fn take_refused(
     answers
 }
 
-fn is_judged(name: &str) -> bool {
+fn is_validated_locally(name: &str) -> bool {
     name == CORDONED || listener::has_prefix(name)
 }
 

@@ -12,7 +12,7 @@ use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffse
 use crate::broker::Broker;
 
 /// Timeout for a request to another broker.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The replica ID that identifies an ordinary client.
 const CLIENT: i32 = -1;
 
@@ -83,7 +83,7 @@ async fn ask(broker: &Broker, leader: i32, partitions: &[(String, i32)]) -> Opti
     };
     let connection = broker.replicas.broker_connections()?.shared(leader).await.ok()?;
     let version = connection.newest_version::<ListOffsetsRequest>(&(0..=i16::MAX)).ok()?;
-    let response = connection.call(&request, version, ANSWER_TIMEOUT).await.ok()?;
+    let response = connection.call(&request, version, RESPONSE_TIMEOUT).await.ok()?;
     let ends = response.topics.into_iter().flat_map(|topic| {
         let name = topic.name;
         topic.partitions.into_iter().map(move |partition| {

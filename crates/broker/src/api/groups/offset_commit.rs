@@ -144,8 +144,8 @@ struct ResponseTopics {
 impl ResponseTopics {
     fn add(&mut self, topic: OffsetCommitResponseTopic) {
         let id = topic.name.is_empty().then_some(topic.topic_id);
-        let place = self.places.entry((topic.name.clone(), id)).or_insert(self.topics.len());
-        match self.topics.get_mut(*place) {
+        let position = self.places.entry((topic.name.clone(), id)).or_insert(self.topics.len());
+        match self.topics.get_mut(*position) {
             Some(known) => known.partitions.extend(topic.partitions),
             None => self.topics.push(topic),
         }

@@ -24,7 +24,7 @@ const MISSING_INTERNAL_TOPICS: i8 = 3;
 /// Maximum number of failures listed in a status.
 const NAMED_FAILURES_MAX: usize = 3;
 /// How long a creation failure is reported, in heartbeat intervals.
-const TOLD_FOR_HEARTBEATS: i64 = 2;
+const FAILURE_REPORT_HEARTBEATS: i64 = 2;
 
 pub(crate) async fn streams_group_heartbeat(
     broker: &Broker,
@@ -132,7 +132,7 @@ fn create_topics(
         add_detail(&mut response, &detail);
         return response;
     }
-    let kept_ms = i64::from(response.heartbeat_interval_ms) * TOLD_FOR_HEARTBEATS;
+    let kept_ms = i64::from(response.heartbeat_interval_ms) * FAILURE_REPORT_HEARTBEATS;
     let failures =
         broker.streams_topics.failures(names.iter().map(String::as_str), broker.clock.now_ms());
     broker.streams_topics.create(broker, context, missing_topics, kept_ms);

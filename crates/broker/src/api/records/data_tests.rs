@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_replicas::fixture::replication::{LeaderAnswer, next_fetch, take_in};
+use ottla_replicas::fixture::replication::{LeaderResponse, next_fetch, take_in};
 use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use ottla_wire::messages::fetch_response::PartitionData;
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -12,9 +12,9 @@ use ottla_wire::messages::{FetchRequest, ProduceRequest, ProduceResponse};
 use ottla_wire::records::{BatchOptions, BatchViews, Compression, CompressionType};
 use ottla_wire::{ErrorCode, Records, Uuid};
 
-use super::fetch::{FetchAnswer, fetch};
+use super::fetch::{FetchOutput, fetch};
 use super::produce::produce as append;
-use super::produce_appended::ProduceAnswer;
+use super::produce_appended::ProduceOutcome;
 use crate::fixture::{BROKER, Fixture, START_MS, batch, batch_with, context};
 
 /// Builds a produce request for one partition.
@@ -41,16 +41,16 @@ pub(super) async fn produce(
     fixture: &Fixture,
     version: i16,
     request: ProduceRequest,
-) -> ProduceAnswer {
+) -> ProduceOutcome {
     let context = context(version);
     let mut appended = append(&fixture.broker, &context, request).await;
     appended.settled().await;
     appended.answer(&fixture.broker, &context.connection.listener)
 }
 
-pub(super) fn response(answer: ProduceAnswer) -> ProduceResponse {
+pub(super) fn response(answer: ProduceOutcome) -> ProduceResponse {
     match answer {
-        ProduceAnswer::Response(response) => response,
+        ProduceOutcome::Response(response) => response,
         other => panic!("a response is due, not {other:?}"),
     }
 }
@@ -90,7 +90,7 @@ pub(super) fn fetch_request(topics: &[(&str, i64)]) -> FetchRequest {
 }
 
 /// Returns every partition in the response with its topic and records.
-pub(super) fn parts(answer: &FetchAnswer) -> Vec<(String, PartitionData, Bytes)> {
+pub(super) fn parts(answer: &FetchOutput) -> Vec<(String, PartitionData, Bytes)> {
     let mut parts = Vec::new();
     for topic in &answer.response.responses {
         for partition in &topic.partitions {
@@ -143,9 +143,9 @@ async fn acks_decide_the_response() {
     fixture.create("a", 1, &[]);
     let records = || Some(batch(&["x"]));
     let silent = produce(&fixture, 9, produce_request("a", 0, 0, records())).await;
-    assert!(matches!(silent, ProduceAnswer::Silent), "{silent:?}");
+    assert!(matches!(silent, ProduceOutcome::Silent), "{silent:?}");
     let closed = produce(&fixture, 9, produce_request("missing", 0, 0, records())).await;
-    assert!(matches!(&closed, ProduceAnswer::Close(reason) if reason.contains("UNKNOWN_TOPIC")));
+    assert!(matches!(&closed, ProduceOutcome::Close(reason) if reason.contains("UNKNOWN_TOPIC")));
     for acks in [2, -2, i16::MAX] {
         let answer = response(produce(&fixture, 9, produce_request("a", 0, acks, records())).await);
         let expected = (ErrorCode::InvalidRequiredAcks.code(), -1, -1);
@@ -317,7 +317,7 @@ async fn former_leader_waits_a_moment_for_the_next_one_to_commit() {
             let fetch = next_fetch(&partition, 1).expect("it follows");
             let records = Bytes::new();
             let log_start_offset = 0;
-            let answer = LeaderAnswer::Records { records, high_watermark, log_start_offset };
+            let answer = LeaderResponse::Records { records, high_watermark, log_start_offset };
             assert!(take_in(&partition, &fetch, answer, START_MS));
         };
         let begun = tokio::time::Instant::now();

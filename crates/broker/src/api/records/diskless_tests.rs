@@ -36,7 +36,7 @@ async fn first_records_wait_for_the_take_over_and_all_for_the_store() {
     {
         assert!(page.lines().any(|found| found == line), "{line} is not in\n{page}");
     }
-    bucket.store.go_away(OUTAGE);
+    bucket.store.start_outage(OUTAGE);
     for acks in [1, -1] {
         assert_eq!(produced(&fixture, acks).await, ErrorCode::RequestTimedOut);
     }
@@ -45,7 +45,7 @@ async fn first_records_wait_for_the_take_over_and_all_for_the_store() {
 #[tokio::test(start_paused = true)]
 async fn take_over_that_waits_for_the_store_refuses_producers() {
     let bucket = Bucket::default();
-    bucket.store.go_away(OUTAGE);
+    bucket.store.start_outage(OUTAGE);
     let fixture = diskless(&bucket);
     assert_eq!(produced(&fixture, 1).await, ErrorCode::NotLeaderOrFollower);
     until(|| !fixture.partition("a", 0).is_withheld()).await;

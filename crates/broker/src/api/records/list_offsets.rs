@@ -42,7 +42,7 @@ struct LookupParams {
     version: i16,
     isolation: Option<Isolation>,
     only_from_leader: bool,
-    tells_rates: bool,
+    includes_rates: bool,
     /// The request's timeout for remote storage lookups.
     time_max: Option<Duration>,
 }
@@ -62,7 +62,7 @@ pub(crate) async fn list_offsets(
         version: context.version,
         isolation: (request.replica_id == CONSUMER).then_some(isolation),
         only_from_leader: request.replica_id != DEBUGGER,
-        tells_rates: Rates::is_asked_for(&request.unknown_tagged_fields),
+        includes_rates: Rates::is_asked_for(&request.unknown_tagged_fields),
         time_max: (request.timeout_ms > 0)
             .then(|| Duration::from_millis(request.timeout_ms.unsigned_abs().into())),
     });
@@ -168,7 +168,7 @@ async fn look_up(
             answer.leader_epoch = found.leader_epoch;
         }
     }
-    if params.tells_rates {
+    if params.includes_rates {
         answer.unknown_tagged_fields.extend(hosted.rates().field().ok());
     }
     Ok(answer)

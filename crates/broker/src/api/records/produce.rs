@@ -50,7 +50,7 @@ pub(crate) async fn produce(
         id.is_some_and(|id| context.is_allowed(broker, operation, resource, id))
     });
     if checked.is_ok() && withheld(&topics).next().is_some() {
-        Box::pin(wait_for_take_overs(&topics, timeout_ms)).await;
+        Box::pin(wait_for_failovers(&topics, timeout_ms)).await;
     }
     if let (Ok(()), Some(id)) = (&checked, &transactional_id) {
         checked = verify_batches(broker, context.version, id, &mut topics).await;
@@ -96,13 +96,13 @@ fn withheld(topics: &[IncomingTopic]) -> impl Iterator<Item = &Arc<Partition>> {
 /// Waits briefly for partitions that are being recovered from object storage. Otherwise a new
 /// diskless topic would reject its first records, and could accept later records before the first
 /// are retried.
-async fn wait_for_take_overs(topics: &[IncomingTopic], timeout_ms: i32) {
+async fn wait_for_failovers(topics: &[IncomingTopic], timeout_ms: i32) {
     let begun = Instant::now();
     let time_max = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     let partitions: Vec<_> =
-        withheld(topics).map(|each| (each, each.take_over_patience().min(time_max))).collect();
-    for (partition, patience) in partitions {
-        let _ = timeout_at(begun + patience, partition.released()).await;
+        withheld(topics).map(|each| (each, each.remaining_failover_wait().min(time_max))).collect();
+    for (partition, wait_limit) in partitions {
+        let _ = timeout_at(begun + wait_limit, partition.released()).await;
     }
 }
 

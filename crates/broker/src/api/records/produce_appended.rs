@@ -22,7 +22,7 @@ use crate::broker::Broker;
 
 /// The outcome of a produce request.
 #[derive(Debug)]
-pub(crate) enum ProduceAnswer {
+pub(crate) enum ProduceOutcome {
     Response(ProduceResponse),
     /// An `acks=0` request succeeded, so there is no response.
     Silent,
@@ -147,7 +147,7 @@ impl PendingProduce {
                 if !is_expected(failure.code) {
                     answer.log_start_offset = failure.log_start_offset;
                 }
-                answer.error_message = failure.is_told.then_some(failure.message);
+                answer.error_message = failure.includes_message.then_some(failure.message);
                 let errors = failure.record_errors.into_iter();
                 answer.record_errors = errors
                     .map(|error| BatchIndexAndErrorMessage {
@@ -233,13 +233,13 @@ impl PendingProduce {
     }
 
     /// Builds the outcome of a settled request. `listener` is the listener that received it.
-    pub(crate) fn answer(&mut self, broker: &Broker, listener: &str) -> ProduceAnswer {
+    pub(crate) fn answer(&mut self, broker: &Broker, listener: &str) -> ProduceOutcome {
         assert!(self.is_settled(), "only a settled request is answered");
         if self.acks == 0 {
             return self.silent_answer();
         }
         self.name_leaders(broker, listener);
-        ProduceAnswer::Response(std::mem::take(&mut self.response))
+        ProduceOutcome::Response(std::mem::take(&mut self.response))
     }
 
     /// Adds leader hints for partitions that are led by other brokers (KIP-951).
@@ -282,7 +282,7 @@ impl PendingProduce {
             .collect();
     }
 
-    fn silent_answer(&self) -> ProduceAnswer {
+    fn silent_answer(&self) -> ProduceOutcome {
         let mut failures = Vec::new();
         for topic in &self.response.responses {
             for answer in &topic.partition_responses {
@@ -294,9 +294,9 @@ impl PendingProduce {
             }
         }
         if failures.is_empty() {
-            ProduceAnswer::Silent
+            ProduceOutcome::Silent
         } else {
-            ProduceAnswer::Close(format!(
+            ProduceOutcome::Close(format!(
                 "a produce request with acks=0 failed: {}",
                 failures.join(", ")
             ))

@@ -80,8 +80,11 @@ fn to_verify(batch: &IncomingBatch) -> Option<Wanted<'_>> {
 /// the coordinator's retriable errors in a produce response.
 pub(super) fn verification_failure(version: i16, code: ErrorCode) -> AppendFailure {
     let knows_concurrent = client_support(version) == ClientSupport::ImplicitPartitions;
-    let with_message =
-        |code, message: String| AppendFailure { message, is_told: true, ..AppendFailure::of(code) };
+    let with_message = |code, message: String| AppendFailure {
+        message,
+        includes_message: true,
+        ..AppendFailure::of(code)
+    };
     match code {
         ErrorCode::InvalidTxnState => {
             with_message(code, "Partition was not added to the transaction".to_owned())

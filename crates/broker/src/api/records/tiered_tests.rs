@@ -79,7 +79,7 @@ async fn store_that_is_away_holds_up_no_local_partition_and_is_no_error() {
     let (mut fixture, _) = tiered(&bucket).await;
     fixture.create("b", 1, &[]);
     fixture.partition("b", 0).append(batch(&["x"]), append(1)).expect("a leader");
-    bucket.store.go_away(Duration::from_secs(60));
+    bucket.store.start_outage(Duration::from_secs(60));
     let begun = Instant::now();
     let both = fetched(&fixture, fetch_request(&[("a", 0), ("b", 0)])).await;
     assert_eq!((both, begun.elapsed()), (vec![(0, vec![]), (0, vec![0])], Duration::ZERO));

@@ -22,7 +22,7 @@ use ottla_wire::messages::{
 use ottla_wire::records::BatchOptions;
 
 use crate::api;
-use crate::api::records::produce_appended::ProduceAnswer;
+use crate::api::records::produce_appended::ProduceOutcome;
 use crate::fixture::{BROKER, Fixture, batch_with, context};
 
 const ID: &str = "payments";
@@ -98,7 +98,7 @@ impl Client {
         let mut appended = api::records::produce(broker, &context, request).await;
         appended.settled().await;
         let listener = &context.connection.listener;
-        let ProduceAnswer::Response(answer) = appended.answer(broker, listener) else {
+        let ProduceOutcome::Response(answer) = appended.answer(broker, listener) else {
             panic!("not answered")
         };
         let code = code(answer.responses[0].partition_responses[0].error_code);

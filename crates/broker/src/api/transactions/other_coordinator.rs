@@ -12,7 +12,7 @@ use ottla_wire::messages::add_partitions_to_txn_request::{
 };
 use ottla_wire::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
-use super::verification::CoordinatorAnswer;
+use super::verification::CoordinatorResult;
 use crate::broker::Broker;
 use crate::internal_topics::TRANSACTIONS_TOPIC;
 
@@ -41,7 +41,7 @@ pub(crate) struct TransactionPartitions;
 impl GatheredRequest for TransactionPartitions {
     type Request = AddPartitionsToTxnRequest;
     type Part = AddPartitionsToTxnTransaction;
-    type Answer = CoordinatorAnswer;
+    type Answer = CoordinatorResult;
 
     /// Version 4 is the first inter-broker version.
     const VERSIONS: RangeInclusive<i16> = 4..=i16::MAX;
@@ -63,7 +63,7 @@ impl GatheredRequest for TransactionPartitions {
     fn answer(
         response: &AddPartitionsToTxnResponse,
         transaction: &AddPartitionsToTxnTransaction,
-    ) -> CoordinatorAnswer {
+    ) -> CoordinatorResult {
         answer(response, &transaction.transactional_id)
     }
 }
@@ -90,10 +90,10 @@ impl OtherCoordinator<'_> {
         producer: &Producer,
         partitions: &Partitions,
         asked: Asked,
-    ) -> CoordinatorAnswer {
+    ) -> CoordinatorResult {
         let transaction = transaction(producer, partitions, asked);
         let answer = self.requests.ask((self.broker, CONNECTION), transaction).await;
-        answer.unwrap_or(CoordinatorAnswer::All(ErrorCode::NetworkException))
+        answer.unwrap_or(CoordinatorResult::All(ErrorCode::NetworkException))
     }
 }
 
@@ -119,14 +119,14 @@ fn transaction(
 }
 
 /// Extracts a transaction's per-partition error codes. A top-level error applies to all partitions.
-fn answer(response: &AddPartitionsToTxnResponse, transactional_id: &str) -> CoordinatorAnswer {
+fn answer(response: &AddPartitionsToTxnResponse, transactional_id: &str) -> CoordinatorResult {
     match ErrorCode::from_code(response.error_code) {
         ErrorCode::None => {}
         // The authorization failure is this broker's, so do not report it as the client's.
         ErrorCode::ClusterAuthorizationFailed => {
-            return CoordinatorAnswer::All(ErrorCode::InvalidTxnState);
+            return CoordinatorResult::All(ErrorCode::InvalidTxnState);
         }
-        code => return CoordinatorAnswer::All(code),
+        code => return CoordinatorResult::All(code),
     }
     let mut codes = BTreeMap::<String, BTreeMap<i32, ErrorCode>>::new();
     let results = response
@@ -140,7 +140,7 @@ fn answer(response: &AddPartitionsToTxnResponse, transactional_id: &str) -> Coor
             (result.partition_index, ErrorCode::from_code(result.partition_error_code))
         }));
     }
-    CoordinatorAnswer::Each(codes)
+    CoordinatorResult::Each(codes)
 }
 
 #[cfg(test)]
@@ -154,7 +154,7 @@ mod tests {
         AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
     };
 
-    use super::{Asked, CoordinatorAnswer, answer, transaction};
+    use super::{Asked, CoordinatorResult, answer, transaction};
 
     #[test]
     fn only_a_check_leaves_the_transaction_as_it_is() {
@@ -173,8 +173,8 @@ mod tests {
             let response =
                 AddPartitionsToTxnResponse { error_code: code.code(), ..Default::default() };
             match answer(&response, "id") {
-                CoordinatorAnswer::All(code) => code,
-                CoordinatorAnswer::Each(codes) => panic!("one code for all, not {codes:?}"),
+                CoordinatorResult::All(code) => code,
+                CoordinatorResult::Each(codes) => panic!("one code for all, not {codes:?}"),
             }
         };
         assert_eq!(refusal(ErrorCode::ClusterAuthorizationFailed), ErrorCode::InvalidTxnState);

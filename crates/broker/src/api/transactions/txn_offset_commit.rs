@@ -58,7 +58,7 @@ pub(crate) async fn txn_offset_commit(
         match commit(broker, context, request).await {
             Ok(topics) => topics.into_iter().for_each(|topic| answered.add(topic)),
             Err(code) => {
-                let code = spoken(code, context.version);
+                let code = for_client_version(code, context.version);
                 accepted.iter().for_each(|topic| answered.add(refused(topic, code)));
             }
         }
@@ -158,7 +158,7 @@ fn of_coordinator(code: ErrorCode, version: i16) -> ErrorCode {
 }
 
 /// Translates `COORDINATOR_LOAD_IN_PROGRESS` for clients before version 2, which do not handle it.
-fn spoken(code: ErrorCode, version: i16) -> ErrorCode {
+fn for_client_version(code: ErrorCode, version: i16) -> ErrorCode {
     match code {
         ErrorCode::CoordinatorLoadInProgress if version < FIRST_VERSION_THAT_LOADS => {
             ErrorCode::CoordinatorNotAvailable
@@ -227,7 +227,7 @@ mod tests {
         let code = ErrorCode::ConcurrentTransactions;
         assert_eq!(of_coordinator(code, FIRST_VERSION_THAT_ADDS), code);
         assert_eq!(
-            spoken(of_coordinator(code, 1), 1),
+            for_client_version(of_coordinator(code, 1), 1),
             ErrorCode::CoordinatorNotAvailable,
             "version 1"
         );

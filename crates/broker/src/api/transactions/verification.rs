@@ -94,8 +94,8 @@ pub(crate) async fn verify(
     let asks = !asked.is_empty();
     let is_missing = broker.image().topics.by_name(TRANSACTIONS_TOPIC).is_none();
     let answer = match (asked.is_empty(), adds) {
-        (true, _) => CoordinatorAnswer::All(ErrorCode::None),
-        (false, _) if is_missing => CoordinatorAnswer::All(ErrorCode::CoordinatorNotAvailable),
+        (true, _) => CoordinatorResult::All(ErrorCode::None),
+        (false, _) if is_missing => CoordinatorResult::All(ErrorCode::CoordinatorNotAvailable),
         (false, true) => {
             let answer = add(broker, producer, asked).await;
             // The previous transaction's marker may have cleared the guards in the meantime, so
@@ -129,12 +129,12 @@ pub(crate) async fn verify(
 }
 
 /// The coordinator's result, either for all partitions or per partition.
-pub(crate) enum CoordinatorAnswer {
+pub(crate) enum CoordinatorResult {
     All(ErrorCode),
     Each(BTreeMap<String, BTreeMap<i32, ErrorCode>>),
 }
 
-impl CoordinatorAnswer {
+impl CoordinatorResult {
     pub(super) fn has(&self, wanted: ErrorCode) -> bool {
         match self {
             Self::All(code) => *code == wanted,
@@ -158,7 +158,7 @@ impl CoordinatorAnswer {
 
 /// Adds the partitions to the transaction, retrying while the previous transaction completes. A
 /// short wait is cheaper than making the producer resend its records.
-async fn add(broker: &Broker, producer: &Producer, partitions: Partitions) -> CoordinatorAnswer {
+async fn add(broker: &Broker, producer: &Producer, partitions: Partitions) -> CoordinatorResult {
     let (pause, time) = {
         let settings = broker.settings();
         (settings.transactions.add_retry_ms, settings.transactions.add_retry_max_ms)
@@ -174,7 +174,7 @@ async fn add(broker: &Broker, producer: &Producer, partitions: Partitions) -> Co
                     client_version: EPOCH_PER_TRANSACTION,
                 };
                 match broker.transactions.ask(&producer.transactional_id, body.into()).await {
-                    Ok(Response::Added(code)) | Err(code) => CoordinatorAnswer::All(code),
+                    Ok(Response::Added(code)) | Err(code) => CoordinatorResult::All(code),
                     Ok(other) => {
                         unreachable!("unexpected coordinator response: {other:?}")
                     }
@@ -192,16 +192,16 @@ async fn confirm(
     broker: &Broker,
     producer: &Producer,
     partitions: Partitions,
-) -> CoordinatorAnswer {
+) -> CoordinatorResult {
     if let Some(coordinator) = other_coordinator(broker, &producer.transactional_id) {
         return coordinator.ask(producer, &partitions, Asked::Verify).await;
     }
     let body = Body::VerifyPartitions { producer: producer.clone(), partitions };
     let request = Request::from(body);
     match broker.transactions.ask(&producer.transactional_id, request).await {
-        Ok(Response::Verified(codes)) => CoordinatorAnswer::Each(codes),
+        Ok(Response::Verified(codes)) => CoordinatorResult::Each(codes),
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
-        Err(code) => CoordinatorAnswer::All(code),
+        Err(code) => CoordinatorResult::All(code),
     }
 }
 

@@ -27,14 +27,14 @@ pub(super) enum Added {
 }
 
 /// A batch of dead-letter records.
-pub(super) struct Letters<'a> {
+pub(super) struct DeadLetterBatch<'a> {
     origin: Origin<'a>,
     now_ms: i64,
     bytes_max: usize,
     builder: BatchBuilder,
 }
 
-impl<'a> Letters<'a> {
+impl<'a> DeadLetterBatch<'a> {
     pub fn new(origin: Origin<'a>, now_ms: i64, bytes_max: usize) -> Self {
         Self { origin, now_ms, bytes_max, builder: BatchBuilder::new(BatchOptions::default()) }
     }

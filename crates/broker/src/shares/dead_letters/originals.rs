@@ -55,11 +55,11 @@ impl<'a> Originals<'a> {
             found => found?.0.slice,
         };
         let Some(slice) = slice else { return Ok(()) };
-        let Some(place) = slice.batches().next().transpose().map_err(unreadable)? else {
+        let Some(location) = slice.batches().next().transpose().map_err(unreadable)? else {
             return Ok(());
         };
-        self.end = place.header.next_offset();
-        match unpack(&slice, &place)? {
+        self.end = location.header.next_offset();
+        match unpack(&slice, &location)? {
             Ok(records) => self.records = Some(records),
             Err(error) => self.warn(offset, &error),
         }

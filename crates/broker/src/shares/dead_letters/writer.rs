@@ -20,12 +20,12 @@ use ottla_wire::records::BuildError;
 use ottla_world::{Clock, Random};
 use parking_lot::Mutex;
 
-use super::letters::{Added, Letters, Origin};
+use super::letters::{Added, DeadLetterBatch, Origin};
 use super::originals::Originals;
 use super::settings::DeadLetterSettings;
 use super::topic::{Destination, ENABLE, Unfit, destination};
 use crate::internal_topics::TopicCreator;
-use crate::producer::{Parcel, Producer};
+use crate::producer::{OutgoingBatch, Producer};
 use crate::shares::ShareLeader;
 use crate::shares::retries::Retries;
 
@@ -211,10 +211,10 @@ impl DeadLetterWriter {
         let topic = leader.partition().topic();
         let origin = Origin { group_id, topic, partition: leader.id().1 };
         let now_ms = self.clock.now_ms();
-        let mut letters = Letters::new(origin, now_ms, batch_bytes_max);
+        let mut letters = DeadLetterBatch::new(origin, now_ms, batch_bytes_max);
         let taken = fill(&mut letters, leader, given_up, config)?;
         let batch = letters.build().map_err(Failure::Unbuildable)?;
-        let parcel = Parcel { topic: config.topic.clone(), partition, batch };
+        let parcel = OutgoingBatch { topic: config.topic.clone(), partition, batch };
         self.producer.send(broker, parcel, now_ms).await.map_err(Failure::Refused)?;
         Ok(taken)
     }
@@ -238,7 +238,7 @@ impl DeadLetterWriter {
 /// Adds dead-letter records until the batch is full or a remote read is pending. Returns the ranges
 /// that were added.
 fn fill(
-    letters: &mut Letters<'_>,
+    letters: &mut DeadLetterBatch<'_>,
     leader: &ShareLeader,
     given_up: &[GivenUp],
     config: &DeadLetterConfig,

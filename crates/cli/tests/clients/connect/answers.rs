@@ -174,7 +174,7 @@ fn workers_of_a_group_answer_as_apaches() {
 }
 
 #[test]
-fn mistakes_are_answered_as_by_apaches_worker() {
+fn error_responses_match_apaches_worker() {
     let node = Node::start();
     let folder = folder();
     let once = ["exactly.once.source.support=enabled"];

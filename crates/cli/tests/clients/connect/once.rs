@@ -37,7 +37,7 @@ pub async fn committed(node: &Node, topic: &str) -> Vec<String> {
 }
 
 #[test]
-fn committed_lines_come_once_over_crashes() {
+fn committed_lines_arrive_once_across_crashes() {
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
     let folder = TempDir::new().expect("a temporary directory");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
@@ -119,7 +119,7 @@ async fn leave_open(node: &Node, id: &str, topic: &str) -> Producer {
 }
 
 #[test]
-fn workers_start_behind_transactions_that_a_dead_one_left_open() {
+fn workers_start_despite_open_transactions_of_a_dead_worker() {
     let node = Node::start();
     let folder = TempDir::new().expect("a temporary directory");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");

@@ -94,7 +94,7 @@ fn pages_of_named_sites_may_read_answers() {
 }
 
 #[test]
-fn source_and_sink_go_on_when_their_topic_is_deleted() {
+fn source_and_sink_continue_when_their_topic_is_deleted() {
     let node = Node::start();
     let folder = TempDir::new().expect("a temporary directory");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
@@ -299,7 +299,7 @@ impl SourceTask for Panicking {
 }
 
 #[test]
-fn a_panic_fails_its_task_alone() {
+fn a_panic_fails_only_its_task() {
     let node = Node::start();
     let folder = TempDir::new().expect("a temporary directory");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");

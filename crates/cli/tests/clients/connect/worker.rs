@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use crate::node::{Node, ottla};
 
 /// The timeout when waiting for a condition.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Settings of workers that share a group.
 const GROUP: [&str; 12] = [
@@ -166,7 +166,7 @@ pub fn wait<T>(mut condition: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = condition() {
             return found;
         }
-        assert!(begun.elapsed() < PATIENCE, "the condition is never fulfilled");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "the condition is never fulfilled");
         std::thread::park_timeout(Duration::from_millis(20));
     }
 }
@@ -186,7 +186,7 @@ pub fn ask(
     headers: &[(String, String)],
 ) -> Option<Response> {
     let mut stream = TcpStream::connect(address).ok()?;
-    stream.set_read_timeout(Some(PATIENCE)).ok()?;
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).ok()?;
     let mut request = format!("{method} {path} HTTP/1.1\r\nConnection: close\r\n");
     if !headers.iter().any(|(name, _)| name == "Host") {
         request.push_str(&format!("Host: {address}\r\n"));

@@ -14,7 +14,7 @@ use crate::connect::Worker;
 use crate::node::Node;
 
 /// The timeout for the copies to catch up after an event.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Waits until the target database has the same rows as the source database.
 pub fn copy(database: &impl Subject, tables: &[Table], worker: &Worker, event: &str) {
@@ -106,7 +106,7 @@ fn equal(database: &impl Subject, sql: &str, worker: &Worker, sink: &str, title:
         let state = |name| worker.send("GET", &format!("/connectors/{name}/status"), None).1;
         let states = ["source", sink].map(state).join("\n");
         assert!(
-            begun.elapsed() < PATIENCE && !states.contains("FAILED"),
+            begun.elapsed() < WAIT_TIMEOUT && !states.contains("FAILED"),
             "{title} differs:\n{}\n{states}",
             differences(&original, &copy)
         );

@@ -10,7 +10,7 @@ use ottla_connectors::mysql::binlog::{
 };
 use ottla_connectors::mysql::client::{Connection, MySqlError, Server, quoted_name, quoted_text};
 
-use super::{Database, PATIENCE};
+use super::{Database, WAIT_TIMEOUT};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixtures");
 
@@ -246,7 +246,7 @@ async fn events(database: &Database, start: Start) -> Vec<Body> {
             }
         }
     };
-    let is_in_time = tokio::time::timeout(PATIENCE, reading).await.is_ok();
+    let is_in_time = tokio::time::timeout(WAIT_TIMEOUT, reading).await.is_ok();
     assert!(is_in_time, "no heartbeat at {end:?} behind {} events", bodies.len());
     bodies
 }

@@ -33,7 +33,7 @@ use crate::connect::Worker;
 use crate::node::Node;
 
 /// The timeout when waiting for events.
-const PATIENCE: Duration = Duration::from_secs(40);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
 
 impl Database {
     /// Starts statements in a separate session, without waiting for them.
@@ -124,7 +124,7 @@ impl Events {
     async fn until(&mut self, worker: &Worker, condition: impl Fn(&Events) -> bool) {
         let begun = Instant::now();
         while !condition(self) {
-            if begun.elapsed() > PATIENCE {
+            if begun.elapsed() > WAIT_TIMEOUT {
                 let status = worker.send("GET", "/connectors?expand=status", None).1;
                 let last: Vec<String> = self.all.iter().rev().take(12).map(summary).collect();
                 panic!("{} events, the last first: {last:#?}\n{status}", self.all.len());

@@ -13,7 +13,7 @@ use crate::server::{Server, program};
 /// The server's user and group if the tests run as root, which OpenSearch does not allow.
 const NOBODY: u32 = 65534;
 /// The timeout for the server to reach an expected state.
-const PATIENCE: Duration = Duration::from_secs(45);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// A single-node cluster.
 pub struct Engine {
@@ -86,7 +86,7 @@ impl Engine {
                 return;
             }
             assert!(
-                begun.elapsed() < PATIENCE,
+                begun.elapsed() < WAIT_TIMEOUT,
                 "{index} has\n{found}\nand not\n{expected}\n{}",
                 state()
             );

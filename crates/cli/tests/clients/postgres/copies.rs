@@ -10,7 +10,7 @@ use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord};
 use ottla_connect::api::json::Json;
 use tempfile::TempDir;
 
-use super::{Database, PASSWORD, PATIENCE, events, read};
+use super::{Database, PASSWORD, WAIT_TIMEOUT, events, read};
 use crate::connect::{Worker, wait};
 use crate::node::Node;
 
@@ -62,7 +62,7 @@ fn copies_have_what_updates_left_alone() {
     let is_equal = || {
         let begun = Instant::now();
         while rows("postgres") != rows("copy") {
-            assert!(begun.elapsed() < PATIENCE, "{}\n{}", rows("postgres"), rows("copy"));
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "{}\n{}", rows("postgres"), rows("copy"));
             std::thread::park_timeout(Duration::from_millis(100));
         }
     };
@@ -136,7 +136,7 @@ async fn gaps_and_tables_that_were_added_are_noticed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copies_that_begin_anew_tell_of_deletions_since() {
+async fn restarted_snapshots_report_intervening_deletions() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
     let folder = TempDir::new().expect("a temporary directory");

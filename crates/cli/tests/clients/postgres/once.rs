@@ -73,7 +73,7 @@ fn changes_come_once_while_workers_are_killed() {
 }
 
 #[test]
-fn a_second_reader_of_a_slot_is_told_so() {
+fn a_second_reader_of_a_slot_gets_an_error() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
     let folder = TempDir::new().expect("a temporary directory");

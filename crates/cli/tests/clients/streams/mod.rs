@@ -29,7 +29,7 @@ use tempfile::TempDir;
 use crate::node::Node;
 
 /// The timeout for every wait in these tests.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The environment variable that passes settings to an instance in a separate process.
 const INSTANCE: &str = "STREAMS_INSTANCE";
 
@@ -130,7 +130,7 @@ impl Counts {
     async fn read_until(&mut self, is_enough: impl Fn(&BTreeMap<String, Vec<i64>>) -> bool) {
         let begun = Instant::now();
         while !is_enough(&self.words) {
-            assert!(begun.elapsed() < PATIENCE, "{:?}", self.words);
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", self.words);
             self.read_on().await;
         }
     }
@@ -154,26 +154,26 @@ async fn running(node: &Node, state: &TempDir, settings: &[(&str, &str)]) -> Kaf
 async fn started(topology: &Topology, config: StreamsConfig) -> KafkaStreams {
     let streams = KafkaStreams::new(topology, config).expect("valid");
     streams.start().expect("started");
-    let is_running = tokio::time::timeout(PATIENCE, streams.wait_for(State::Running));
+    let is_running = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
     is_running.await.expect("in time").expect("running");
     streams
 }
 
 #[tokio::test]
-async fn words_are_counted_on_across_restarts() {
+async fn word_counts_continue_across_restarts() {
     let node = node().await;
     let state = TempDir::new().expect("a folder");
     let mut counts = Counts::of(&node).await;
     write(&node, ["a b a", "c a"]).await;
     let streams = running(&node, &state, &[]).await;
     counts.read_to(&[("a", 3), ("b", 1), ("c", 1)]).await;
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
     assert_eq!(streams.state(), State::NotRunning);
 
     write(&node, ["a b"]).await;
     let streams = running(&node, &state, &[]).await;
     counts.read_to(&[("a", 4), ("b", 2)]).await;
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 
     // Without local state, the counts are restored from the changelog.
     write(&node, ["b"]).await;
@@ -181,7 +181,7 @@ async fn words_are_counted_on_across_restarts() {
     let settings = [("num.stream.threads", "2"), ("group.instance.id", "counter")];
     let streams = running(&node, &other, &settings).await;
     counts.read_to(&[("a", 4), ("b", 3)]).await;
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
     assert_eq!(counts.words["a"], [1, 2, 3, 4]);
 }
 
@@ -262,7 +262,7 @@ async fn instances_share_tasks_and_take_over() {
     let second = running(&node, &folders[1], &[]).await;
     let begun = Instant::now();
     while tasks(&first).len() != 2 || tasks(&second).len() != 2 {
-        assert!(begun.elapsed() < PATIENCE, "{:?} {:?}", tasks(&first), tasks(&second));
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
         counts.read_on().await;
     }
     let all: BTreeSet<_> = tasks(&first).into_iter().chain(tasks(&second)).collect();
@@ -270,10 +270,10 @@ async fn instances_share_tasks_and_take_over() {
     write(&node, ["a b c d"]).await;
     counts.read_to(&[("a", 2), ("b", 2), ("c", 2), ("d", 2)]).await;
 
-    assert!(first.close(PATIENCE).await);
+    assert!(first.close(WAIT_TIMEOUT).await);
     write(&node, ["a b c d"]).await;
     counts.read_to(&[("a", 3), ("b", 3), ("c", 3), ("d", 3)]).await;
-    assert!(second.close(PATIENCE).await);
+    assert!(second.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -288,7 +288,7 @@ async fn standbys_have_the_rows_of_active_tasks() {
     counts.read_to(&[("a", 10), ("f", 10)]).await;
     let begun = Instant::now();
     loop {
-        assert!(begun.elapsed() < PATIENCE, "{:?}", second.metadata_for_local_threads());
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", second.metadata_for_local_threads());
         let threads = [&first, &second].map(KafkaStreams::metadata_for_local_threads).concat();
         let standbys: BTreeSet<_> =
             threads.iter().flat_map(|thread| &thread.standby_tasks).collect();
@@ -310,7 +310,7 @@ async fn standbys_have_the_rows_of_active_tasks() {
     let active = if found.active_host.port == 1 { &first } else { &second };
     let row = active.store("counts").expect("a store").get(&key).expect("readable").expect("a row");
     assert_eq!(row.value.get(), Some(&10_i64));
-    assert!(first.close(PATIENCE).await && second.close(PATIENCE).await);
+    assert!(first.close(WAIT_TIMEOUT).await && second.close(WAIT_TIMEOUT).await);
 }
 
 fn refuse_bad(line: &str) -> Result<String, String> {
@@ -342,10 +342,10 @@ async fn refused_records_become_dead_letters() {
     dead.assign(&partition).await.expect("possible");
     dead.seek_to_beginning(&partition).expect("assigned");
     let letter =
-        tokio::time::timeout(PATIENCE, dead.recv()).await.expect("in time").expect("readable");
+        tokio::time::timeout(WAIT_TIMEOUT, dead.recv()).await.expect("in time").expect("readable");
     assert_eq!(letter.value_str(), Some("bad"));
     assert!(letter.headers.iter().any(|header| header.key_text() == "__streams.errors.message"));
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -370,7 +370,7 @@ async fn threads_that_panic_are_replaced_and_others_come_and_go() {
     assert!(streams.remove_stream_thread().await.is_some());
     write(&node, ["good"]).await;
     counts.read_to(&[("good", 3)]).await;
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -390,7 +390,7 @@ async fn instances_end_together_if_a_handler_asks_for_it() {
     }
     write(&node, ["bad"]).await;
     for streams in &instances {
-        let ended = tokio::time::timeout(PATIENCE, streams.wait_for(State::Error));
+        let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Error));
         ended.await.expect("in time").expect("ended with an error");
     }
 }
@@ -424,5 +424,5 @@ async fn global_tables_are_read_by_all_tasks() {
         })
         .await;
     assert_eq!(counts.words.len(), 2);
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }

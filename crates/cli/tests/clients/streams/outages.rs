@@ -57,11 +57,11 @@ async fn outages_end_no_application() {
             is_full("a") && is_full("b")
         })
         .await;
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
-async fn transactions_go_on_after_an_outage() {
+async fn transactions_resume_after_an_outage() {
     let mut node = node().await;
     let state = TempDir::new().expect("a folder");
     let settings: Vec<_> = [&IMPATIENT[..], &[("processing.guarantee", "exactly_once_v2")]]
@@ -76,7 +76,7 @@ async fn transactions_go_on_after_an_outage() {
     let expected: Vec<i64> = (1..=total).collect();
     assert_eq!(counts.words["a"], expected);
     assert_eq!(counts.words["b"], expected);
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -112,6 +112,6 @@ async fn applications_can_start_before_the_cluster() {
         lasts(&streams, |state| state == State::Rebalancing).await;
         node.start_again();
         Counts::of(&node).await.read_to(&[("Ada", 1)]).await;
-        assert!(streams.close(PATIENCE).await);
+        assert!(streams.close(WAIT_TIMEOUT).await);
     }
 }

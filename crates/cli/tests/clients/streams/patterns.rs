@@ -41,5 +41,5 @@ async fn running_tasks_follow_the_topics_of_their_pattern() {
     counts.read_to(&[("20", 1), ("21", 1)]).await;
     assert!(counts.words.values().all(|times| times.len() == 1), "{:?}", counts.words);
     assert_eq!(streams.state(), State::Running);
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }

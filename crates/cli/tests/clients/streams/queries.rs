@@ -73,11 +73,11 @@ async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
     assert!(value(&metrics, "stream-state-metrics", "put-rate") > 0.0);
     assert_eq!(value(&metrics, "stream-metrics", "alive-stream-threads"), 1.0);
     assert_eq!(value(&metrics, "stream-state-updater-metrics", "active-restoring-tasks"), 0.0);
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
-async fn thread_goes_on_while_rows_are_read_one_after_another() {
+async fn thread_keeps_processing_while_rows_are_iterated() {
     let node = node().await;
     let state = TempDir::new().expect("a folder");
     let streams = running(&node, &state, &[]).await;
@@ -109,7 +109,7 @@ async fn thread_goes_on_while_rows_are_read_one_after_another() {
     all.retain(|word| word != "later");
     assert_eq!(read, all);
     assert_eq!(read.len(), words.len());
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 /// Counts the records restored to active and standby stores.
@@ -157,9 +157,9 @@ async fn copies_of_stores_can_be_read_and_followed() {
         if rows.len() == 4 && rows.iter().all(|(_, count)| *count == 5) {
             break;
         }
-        assert!(begun.elapsed() < PATIENCE, "{rows:?}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{rows:?}");
         counts.read_on().await;
     }
     assert!(seen.copied.load(Ordering::Relaxed) + seen.restored.load(Ordering::Relaxed) >= 20);
-    assert!(first.close(PATIENCE).await && second.close(PATIENCE).await);
+    assert!(first.close(WAIT_TIMEOUT).await && second.close(WAIT_TIMEOUT).await);
 }

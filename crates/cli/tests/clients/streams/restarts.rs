@@ -30,16 +30,16 @@ async fn offsets_of_tasks_that_stay_outlast_a_rebalance() {
     let second = running(&node, &folders[1], &[STEADY]).await;
     let begun = Instant::now();
     while tasks(&first).len() != 2 || tasks(&second).len() != 2 {
-        assert!(begun.elapsed() < PATIENCE, "{:?} {:?}", tasks(&first), tasks(&second));
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
         counts.read_on().await;
     }
-    assert!(first.close(PATIENCE).await);
+    assert!(first.close(WAIT_TIMEOUT).await);
     node.write("lines", 0, 0..2).await;
     node.write("lines", 1, 0..2).await;
     counts.read_to(&[("0", 3), ("1", 3)]).await;
     assert_eq!(counts.words["0"], [1, 2, 3]);
     assert_eq!(counts.words["1"], [1, 2, 3]);
-    assert!(second.close(PATIENCE).await);
+    assert!(second.close(WAIT_TIMEOUT).await);
 }
 
 /// Counts the numbers in `lines` in windows of ten seconds. Results have the start of their window in the key.
@@ -69,16 +69,16 @@ async fn suppressed_results_come_after_a_restart() {
     node.write("lines", 0, 0..5).await;
     let begun = Instant::now();
     while committed(&node).await < 5 {
-        assert!(begun.elapsed() < PATIENCE);
+        assert!(begun.elapsed() < WAIT_TIMEOUT);
         counts.read_on().await;
     }
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 
     let streams = started(&topology, config).await;
     node.write("lines", 0, 10..25).await;
     counts.read_to(&[("0", 5), ("10000", 9)]).await;
     assert_eq!(counts.order, ["0", "10000"]);
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 /// Returns the number of records in the repartition topic whose offsets are committed.
@@ -107,13 +107,13 @@ async fn final_results_come_once_across_restarts() {
         let streams = started(&topology, config.clone()).await;
         node.write("lines", 0, numbers).await;
         counts.read_to(&[last]).await;
-        assert!(streams.close(PATIENCE).await);
+        assert!(streams.close(WAIT_TIMEOUT).await);
     }
     assert_eq!(counts.order, ["0", "10000", "20000"]);
 }
 
 #[tokio::test]
-async fn global_stores_in_memory_are_read_anew() {
+async fn in_memory_global_stores_are_reloaded() {
     let node = node().await;
     let state = TempDir::new().expect("a folder");
     let config = config(&node, &state, &[]);
@@ -143,12 +143,12 @@ async fn global_stores_in_memory_are_read_anew() {
                 times("disk") == run && times("memory") == run
             })
             .await;
-        assert!(streams.close(PATIENCE).await);
+        assert!(streams.close(WAIT_TIMEOUT).await);
     }
 }
 
 #[tokio::test]
-async fn global_stores_begin_anew_with_their_topic() {
+async fn global_stores_are_reset_when_their_topic_is_recreated() {
     const TOPICS: [(&str, StoreType); 2] =
         [("disk", StoreType::Persistent), ("memory", StoreType::InMemory)];
     let node = node().await;
@@ -189,7 +189,7 @@ async fn global_stores_begin_anew_with_their_topic() {
                 rows.iter().filter_map(|(key, _)| key.get::<String>().cloned()).collect()
             };
             while keys() != [key] {
-                assert!(begun.elapsed() < PATIENCE, "{topic}: {:?} instead of {key}", keys());
+                assert!(begun.elapsed() < WAIT_TIMEOUT, "{topic}: {:?} instead of {key}", keys());
                 tokio::task::yield_now().await;
             }
         }
@@ -200,12 +200,12 @@ async fn global_stores_begin_anew_with_their_topic() {
     delete().await;
     write("b", 2).await;
     wait_for(&streams, "b").await;
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
     delete().await;
     write("c", 3).await;
     let streams = started(&topology, config).await;
     wait_for(&streams, "c").await;
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 /// Writes a count of the word `a` to the changelog in a transaction, which is left open.
@@ -238,7 +238,7 @@ async fn stores_have_the_last_transaction_of_an_earlier_owner() {
     let streams = running(&node, &state, &settings).await;
     write(&node, ["a"]).await;
     counts.read_to(&[("a", 1)]).await;
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 
     // The previous owner's offsets are committed, but the changelog does not have the transaction
     // marker yet.
@@ -253,7 +253,7 @@ async fn stores_have_the_last_transaction_of_an_earlier_owner() {
     owner.commit_transaction().await.expect("committed");
     counts.read_to(&[("a", 42)]).await;
     assert_eq!(counts.words["a"], [1, 42]);
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -275,7 +275,7 @@ async fn promoted_standbys_have_the_last_transaction_of_the_active_task() {
     let begun = Instant::now();
     let key = Value::new("a".to_owned());
     let active = loop {
-        assert!(begun.elapsed() < PATIENCE);
+        assert!(begun.elapsed() < WAIT_TIMEOUT);
         counts.read_on().await;
         let found = first.query_metadata_for_key("counts", &key).await.expect("answered");
         if let Some(found) = found.filter(|found| found.standby_hosts.len() == 1) {
@@ -284,7 +284,7 @@ async fn promoted_standbys_have_the_last_transaction_of_the_active_task() {
     };
     let (active, standby) = if active == 1 { (first, second) } else { (second, first) };
     let owner = open_transaction(&node, 41).await;
-    assert!(active.close(PATIENCE).await);
+    assert!(active.close(WAIT_TIMEOUT).await);
     write(&node, ["a"]).await;
     for _ in 0..10 {
         counts.read_on().await;
@@ -292,7 +292,7 @@ async fn promoted_standbys_have_the_last_transaction_of_the_active_task() {
     owner.commit_transaction().await.expect("committed");
     counts.read_to(&[("a", 42)]).await;
     assert_eq!(counts.words["a"], [1, 42]);
-    assert!(standby.close(PATIENCE).await);
+    assert!(standby.close(WAIT_TIMEOUT).await);
 }
 
 /// Sends the stream time with each line, and has a store, so that there are standby tasks.
@@ -313,7 +313,7 @@ impl Processor<Option<String>, String, String, i64> for Clock {
 }
 
 #[tokio::test]
-async fn promoted_standbys_go_on_with_the_stream_time() {
+async fn promoted_standbys_keep_the_stream_time() {
     let node = node().await;
     let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
     let mut instances = Vec::new();
@@ -332,7 +332,7 @@ async fn promoted_standbys_go_on_with_the_stream_time() {
     let task = TaskId::new(0, 0);
     let begun = Instant::now();
     let active = loop {
-        assert!(begun.elapsed() < PATIENCE);
+        assert!(begun.elapsed() < WAIT_TIMEOUT);
         counts.read_on().await;
         let threads = instances.iter().flat_map(KafkaStreams::metadata_for_local_threads);
         if threads.flat_map(|thread| thread.standby_tasks).any(|standby| standby == task) {
@@ -340,11 +340,11 @@ async fn promoted_standbys_go_on_with_the_stream_time() {
         }
     };
     let active = instances.remove(active.expect("assigned"));
-    assert!(active.close(PATIENCE).await);
+    assert!(active.close(WAIT_TIMEOUT).await);
     node.write("lines", 0, 0..1).await;
     counts.read_to(&[("0", 50_000)]).await;
     assert_eq!(counts.order, ["49", "0"]);
-    assert!(instances.remove(0).close(PATIENCE).await);
+    assert!(instances.remove(0).close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -375,7 +375,7 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
     write(&node, ["a"; 10]).await;
     let begun = Instant::now();
     while lines.load(Ordering::Relaxed) < 10 {
-        assert!(begun.elapsed() < PATIENCE);
+        assert!(begun.elapsed() < WAIT_TIMEOUT);
         tokio::task::yield_now().await;
     }
     write(&node, ["slow"]).await;
@@ -384,22 +384,22 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
     let other = KafkaStreams::new(&word_count(&config), config).expect("valid");
     other.start().expect("started");
     while tasks(&other).len() != 4 {
-        assert!(begun.elapsed() < PATIENCE, "{:?}", tasks(&other));
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", tasks(&other));
         tokio::task::yield_now().await;
     }
     goes_on.store(true, Ordering::Relaxed);
     let mut counts = Counts::of(&node).await;
     // The slow thread rejoins, and later hands over all of its tasks cleanly.
     while tasks(&slow).len() != 2 || tasks(&other).len() != 2 {
-        assert!(begun.elapsed() < PATIENCE, "{:?} {:?}", tasks(&slow), tasks(&other));
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&slow), tasks(&other));
         counts.read_on().await;
     }
-    assert!(slow.close(PATIENCE).await);
+    assert!(slow.close(WAIT_TIMEOUT).await);
     write(&node, ["a"; 10]).await;
     counts.read_to(&[("a", 20), ("slow", 1)]).await;
     assert_eq!(counts.words["a"], (1..=20).collect::<Vec<i64>>());
     assert_eq!(counts.words["slow"], [1]);
-    assert!(other.close(PATIENCE).await);
+    assert!(other.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -408,13 +408,13 @@ async fn latest_is_decided_once() {
     let state = TempDir::new().expect("a folder");
     let settings = [("auto.offset.reset", "latest"), STEADY];
     let mut counts = Counts::of(&node).await;
-    assert!(running(&node, &state, &settings).await.close(PATIENCE).await);
+    assert!(running(&node, &state, &settings).await.close(WAIT_TIMEOUT).await);
     node.write("lines", 0, 0..1).await;
     node.write("lines", 1, 1..2).await;
     let streams = running(&node, &state, &settings).await;
     node.write("lines", 0, 2..3).await;
     counts.read_to(&[("0", 1), ("1", 1), ("2", 1)]).await;
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 /// Forwards each line as a word with a count of 1, starting from the earliest offset.
@@ -455,7 +455,7 @@ async fn first_offsets_are_waited_for_while_their_transaction_is_open() {
     node.write("lines", 0, 3..4).await;
     counts.read_to(&[("3", 1)]).await;
     assert_eq!(counts.order, ["3"]);
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -476,11 +476,11 @@ async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
     let mut counts = Counts::of(&node).await;
     let begun = Instant::now();
     while tasks(&first).len() != 1 || tasks(&second).len() != 1 {
-        assert!(begun.elapsed() < PATIENCE, "{:?} {:?}", tasks(&first), tasks(&second));
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
         counts.read_on().await;
     }
     // The instance closes without leaving the group.
-    assert!(second.close_with(CloseOptions::timeout(PATIENCE).remain_in_group()).await);
+    assert!(second.close_with(CloseOptions::timeout(WAIT_TIMEOUT).remain_in_group()).await);
     let third = KafkaStreams::new(&passed_on(&configs[2]), configs[2].clone()).expect("valid");
     third.start().expect("started");
     let admin = node.admin();
@@ -489,7 +489,7 @@ async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
         if groups.iter().any(|group| group.state == "PreparingRebalance") {
             break;
         }
-        assert!(begun.elapsed() < PATIENCE, "{groups:?}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{groups:?}");
     }
     // Each line needs a commit, and together the commits take longer than the transaction timeout.
     let partition = tasks(&first).first().expect("a task").partition;
@@ -499,5 +499,5 @@ async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
     }
     assert!(tasks(&third).is_empty(), "the rebalance has ended: {:?}", tasks(&third));
     assert_eq!(counts.order.len(), 5);
-    assert!(first.close(PATIENCE).await && third.close(PATIENCE).await);
+    assert!(first.close(WAIT_TIMEOUT).await && third.close(WAIT_TIMEOUT).await);
 }

@@ -21,7 +21,7 @@ async fn refusal(node: &Node, state: &TempDir) -> ottla_streams::Error {
     let config = config(node, state, &[]);
     let streams = KafkaStreams::new(&word_count(&config), config).expect("valid");
     streams.start().expect("started");
-    let ended = tokio::time::timeout(PATIENCE, streams.wait_for(State::Running));
+    let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
     ended.await.expect("in time").expect_err("it cannot run")
 }
 
@@ -33,7 +33,7 @@ async fn a_state_directory_serves_one_instance() {
     let config = config(&node, &state, &[]);
     let refused = KafkaStreams::new(&word_count(&config), config).err().expect("in use");
     assert!(refused.message().contains("multiple instances"), "{refused}");
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -97,7 +97,7 @@ async fn jvm(node: &Node) -> Consumer {
     let mut jvm = Consumer::with_assignor(config, Arc::new(Jvm)).expect("valid");
     jvm.subscribe(["lines"]).await.expect("possible");
     write(node, ["a"]).await;
-    let record = tokio::time::timeout(PATIENCE, jvm.recv()).await.expect("in time");
+    let record = tokio::time::timeout(WAIT_TIMEOUT, jvm.recv()).await.expect("in time");
     assert_eq!(record.expect("readable").value_str(), Some("a"));
     jvm
 }
@@ -106,13 +106,13 @@ async fn jvm(node: &Node) -> Consumer {
 async fn instances_wait_for_the_sessions_of_stopped_ones_of_the_jvm() {
     let node = node().await;
     let state = TempDir::new().expect("a folder");
-    jvm(&node).await.close_and_remain_in_group(PATIENCE).await.expect("closed");
+    jvm(&node).await.close_and_remain_in_group(WAIT_TIMEOUT).await.expect("closed");
     write(&node, ["b"]).await;
     let streams = running(&node, &state, &[]).await;
     let mut counts = Counts::of(&node).await;
     counts.read_to(&[("b", 1)]).await;
     assert!(!counts.words.contains_key("a"), "the offsets of the JVM are gone");
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -124,7 +124,7 @@ async fn instances_of_the_jvm_keep_their_group() {
     let error = refusal(&node, &state).await;
     assert!(error.message().contains("Kafka Streams for the JVM"), "{error:?}");
     write(&node, ["b"]).await;
-    let record = tokio::time::timeout(PATIENCE, jvm.recv()).await.expect("in time");
+    let record = tokio::time::timeout(WAIT_TIMEOUT, jvm.recv()).await.expect("in time");
     assert_eq!(record.expect("readable").value_str(), Some("b"));
 }
 
@@ -151,7 +151,7 @@ async fn idle_tasks_wait_for_the_records_of_all_topics() {
     node.write("merged", 0, 3..4).await;
     counts.read_until(|words| words.values().map(Vec::len).sum::<usize>() >= 4).await;
     assert_eq!(counts.order, ["0", "1", "1", "2"]);
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -166,13 +166,13 @@ async fn offsets_are_committed_in_their_interval_and_when_the_instance_closes() 
     let key = Value::new("a".to_owned());
     // The cache holds the counts back until the commit.
     while store.get(&key).expect("readable").is_none_or(|row| row.value.get() != Some(&3_i64)) {
-        assert!(begun.elapsed() < PATIENCE);
+        assert!(begun.elapsed() < WAIT_TIMEOUT);
         tokio::task::yield_now().await;
     }
     let mut counts = Counts::of(&node).await;
     counts.read_on().await;
     assert!(counts.words.is_empty(), "{:?}", counts.words);
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
     counts.read_to(&[("a", 3)]).await;
     assert_eq!(counts.words["a"], [3]);
 }
@@ -194,7 +194,7 @@ async fn paused_instances_stay_in_the_group_and_process_nothing() {
     assert_eq!(streams.state(), State::Running);
     streams.resume();
     counts.read_to(&[("a", 1)]).await;
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -220,7 +220,7 @@ async fn partitioners_choose_among_the_partitions_of_the_topic() {
     reader.seek_to_beginning(&partitions).expect("assigned");
     let mut found = BTreeSet::new();
     while found.len() < 4 {
-        let record = tokio::time::timeout(PATIENCE, reader.recv())
+        let record = tokio::time::timeout(WAIT_TIMEOUT, reader.recv())
             .await
             .expect("in time")
             .expect("readable");
@@ -228,7 +228,7 @@ async fn partitioners_choose_among_the_partitions_of_the_topic() {
     }
     let expected = [("all", 0), ("all", 1), ("all", 2), ("one", 2)];
     assert_eq!(found, expected.map(|(line, partition)| (line.to_owned(), partition)).into());
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -254,7 +254,7 @@ async fn topics_can_be_read_from_an_age_on() {
     write(&node, ["newer"]).await;
     counts.read_to(&[("newer", 1)]).await;
     assert!(!counts.words.contains_key("old"), "{:?}", counts.order);
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 /// Skips records that cannot be written.
@@ -281,7 +281,7 @@ async fn handlers_decide_about_records_that_are_too_large() {
     let mut counts = Counts::of(&node).await;
     counts.read_to(&[("a", 1), ("b", 1)]).await;
     assert_eq!(counts.words.len(), 2);
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 /// Continues processing, and sends records that cannot be written to the dead-letter topic.
@@ -333,15 +333,15 @@ async fn dead_letters_of_the_last_records_are_written() {
     write(&node, [&long[..], &longer]).await;
     let begun = Instant::now();
     while read.load(Ordering::Relaxed) < 2 {
-        assert!(begun.elapsed() < PATIENCE);
+        assert!(begun.elapsed() < WAIT_TIMEOUT);
         tokio::task::yield_now().await;
     }
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
     let mut letters = Consumer::new(ConsumerConfig::new(&node.address, None)).expect("valid");
     let partition = [TopicPartition::new("dead", 0)];
     assert_eq!(letters.end_offsets(&partition).await.expect("answered")[0].1, 1);
     letters.assign(&partition).await.expect("possible");
     letters.seek_to_beginning(&partition).expect("assigned");
-    let letter = tokio::time::timeout(PATIENCE, letters.recv()).await.expect("in time");
+    let letter = tokio::time::timeout(WAIT_TIMEOUT, letters.recv()).await.expect("in time");
     assert_eq!(letter.expect("readable").value_str(), Some(&long[..]));
 }

@@ -41,7 +41,7 @@ async fn settle(counts: &mut Counts, wanted: &[(&KafkaStreams, usize)]) {
     let begun = Instant::now();
     let found = || wanted.iter().map(|(streams, _)| (streams.state(), tasks(streams).len()));
     while !found().eq(wanted.iter().map(|(_, count)| (State::Running, *count))) {
-        assert!(begun.elapsed() < PATIENCE, "{:?}", found().collect::<Vec<_>>());
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", found().collect::<Vec<_>>());
         counts.read_on().await;
     }
 }
@@ -50,7 +50,7 @@ async fn settle(counts: &mut Counts, wanted: &[(&KafkaStreams, usize)]) {
 async fn refusal(topology: &Topology, config: StreamsConfig) -> ottla_streams::Error {
     let streams = KafkaStreams::new(topology, config).expect("valid");
     streams.start().expect("started");
-    let ended = tokio::time::timeout(PATIENCE, streams.wait_for(State::Running));
+    let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
     ended.await.expect("in time").expect_err("it cannot run")
 }
 
@@ -83,9 +83,9 @@ async fn tasks_are_committed_before_they_move() {
     assert_eq!(tasks(&first).union(&tasks(&second)).count(), 4);
     count_on(&mut counts).await;
 
-    assert!(second.close(PATIENCE).await);
+    assert!(second.close(WAIT_TIMEOUT).await);
     count_on(&mut counts).await;
-    assert!(first.close(PATIENCE).await);
+    assert!(first.close(WAIT_TIMEOUT).await);
     assert_counted_once(&counts, 18);
     assert_eq!(described(&node).await.members, []);
 }
@@ -117,22 +117,22 @@ async fn standbys_are_found_by_queries_and_take_over() {
         if ports == [1, 2].into() && [&first, &second].map(rows) == [Some(10); 2] {
             break;
         }
-        assert!(begun.elapsed() < PATIENCE, "{found:?}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{found:?}");
         counts.read_on().await;
     }
     let members = described(&node).await.members;
     assert!(members.iter().all(|member| member.client_tags.len() == 1), "{members:?}");
     assert!(members.iter().any(|member| !member.task_offsets.is_empty()), "{members:?}");
 
-    assert!(first.close(PATIENCE).await);
+    assert!(first.close(WAIT_TIMEOUT).await);
     write(&node, ["a b c d e f"]).await;
     counts.read_to(&["a", "b", "c", "d", "e", "f"].map(|word| (word, 11))).await;
     assert_counted_once(&counts, 11);
     while second.metadata_for_all_streams_clients().expect("known").len() != 1 {
-        assert!(begun.elapsed() < PATIENCE);
+        assert!(begun.elapsed() < WAIT_TIMEOUT);
         counts.read_on().await;
     }
-    assert!(second.close(PATIENCE).await);
+    assert!(second.close(WAIT_TIMEOUT).await);
 }
 
 /// Writes 200 more lines, and reads until half of them have been counted.
@@ -160,7 +160,7 @@ async fn kills_of_instances_and_of_the_node_count_exactly_once() {
     count_half(&node, &mut counts, &mut total).await;
     let begun = Instant::now();
     while described(&node).await.members.len() < 2 {
-        assert!(begun.elapsed() < PATIENCE);
+        assert!(begun.elapsed() < WAIT_TIMEOUT);
         counts.read_on().await;
     }
     count_half(&node, &mut counts, &mut total).await;
@@ -194,7 +194,7 @@ async fn instances_that_were_fenced_join_again() {
     signal("-CONT");
     let begun = Instant::now();
     while described(&node).await.members.is_empty() {
-        assert!(begun.elapsed() < PATIENCE);
+        assert!(begun.elapsed() < WAIT_TIMEOUT);
         counts.read_on().await;
     }
     write(&node, ["b"]).await;
@@ -204,7 +204,7 @@ async fn instances_that_were_fenced_join_again() {
 async fn await_no_members(node: &Node, counts: &mut Counts) {
     let begun = Instant::now();
     while !described(node).await.members.is_empty() {
-        assert!(begun.elapsed() < PATIENCE);
+        assert!(begun.elapsed() < WAIT_TIMEOUT);
         counts.read_on().await;
     }
 }
@@ -236,7 +236,7 @@ async fn threads_that_lose_their_tasks_join_again() {
     write(&node, ["a b"; 10]).await;
     counts.read_to(&[("a", 20), ("b", 20)]).await;
     assert_counted_once(&counts, 20);
-    assert!(slow.close(PATIENCE).await && other.close(PATIENCE).await);
+    assert!(slow.close(WAIT_TIMEOUT).await && other.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -250,10 +250,10 @@ async fn static_members_get_their_tasks_back_without_a_rebalance() {
     settle(&mut counts, &[(&first, 2), (&other, 2)]).await;
     let own = tasks(&first);
     let epoch = described(&node).await.group_epoch;
-    assert!(first.close(PATIENCE).await);
+    assert!(first.close(WAIT_TIMEOUT).await);
     let again = running(&node, &one, &settings).await;
     assert_eq!((tasks(&again), described(&node).await.group_epoch), (own, epoch));
-    assert!(again.close(PATIENCE).await && other.close(PATIENCE).await);
+    assert!(again.close(WAIT_TIMEOUT).await && other.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -270,7 +270,7 @@ async fn applications_change_their_protocol_with_offsets_and_state() {
             let error = refusal(&word_count(&config), config).await;
             assert!(error.message().contains("not a streams group"), "{error:?}");
         }
-        assert!(streams.close(PATIENCE).await);
+        assert!(streams.close(WAIT_TIMEOUT).await);
     }
     assert_counted_once(&counts, 3);
 }
@@ -294,7 +294,7 @@ async fn tasks_follow_topics_with_fewer_partitions_as_they_grow() {
         producer.send(record).await.expect("taken").await.expect("written");
     }
     counts.read_to(&[("a", 1), ("b", 1), ("c", 1)]).await;
-    assert!(streams.close(PATIENCE).await);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
@@ -330,7 +330,7 @@ async fn brokers_without_the_protocol_are_named() {
     let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
     streams.set_uncaught_exception_handler(end_all).expect("not started");
     streams.start().expect("started");
-    let ended = tokio::time::timeout(PATIENCE, streams.wait_for(State::Running));
+    let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
     let error = ended.await.expect("in time").expect_err("it cannot run");
     assert!(error.message().contains("does not support the STREAMS group protocol"), "{error:?}");
 }
@@ -353,7 +353,7 @@ async fn a_handler_ends_all_instances_of_the_group() {
     let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
     producer.send(record).await.expect("taken").await.expect("written");
     for streams in [failing, other] {
-        let ended = tokio::time::timeout(PATIENCE, streams.wait_for(State::Error));
+        let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Error));
         ended.await.expect("in time").expect("ended with an error");
     }
 }

@@ -29,9 +29,9 @@ const INTERVAL: Duration = Duration::from_secs(10);
 const SENT: &str = "org.apache.kafka.producer.record.send.total";
 
 /// A request and the channel for its response body.
-type Asked = (RequestBody, oneshot::Sender<Answer>);
+type ReceivedRequest = (RequestBody, oneshot::Sender<ScriptedResponse>);
 
-enum Answer {
+enum ScriptedResponse {
     Subscription(GetTelemetrySubscriptionsResponse),
     Push(ErrorCode),
 }
@@ -40,7 +40,7 @@ enum Answer {
 #[derive(Clone)]
 struct Broker {
     takes_metrics: bool,
-    asked: mpsc::UnboundedSender<Asked>,
+    asked: mpsc::UnboundedSender<ReceivedRequest>,
 }
 
 impl Network for Broker {
@@ -71,8 +71,8 @@ impl Broker {
                 let (answer, answered) = oneshot::channel();
                 self.asked.send((request, answer)).ok()?;
                 match answered.await.ok()? {
-                    Answer::Subscription(response) => framed(head, &response),
-                    Answer::Push(code) => {
+                    ScriptedResponse::Subscription(response) => framed(head, &response),
+                    ScriptedResponse::Push(code) => {
                         let error_code = code.code();
                         framed(head, &PushTelemetryResponse { error_code, ..Default::default() })
                     }
@@ -98,7 +98,7 @@ fn framed((api, version, correlation_id): (ApiKey, i16, i32), response: &impl Me
 
 struct Scene {
     cluster: Cluster,
-    asked: mpsc::UnboundedReceiver<Asked>,
+    asked: mpsc::UnboundedReceiver<ReceivedRequest>,
 }
 
 impl Scene {
@@ -134,7 +134,7 @@ impl Scene {
     }
 
     /// Returns the next request, or `None` if none arrives within an hour.
-    async fn next(&mut self) -> Option<Asked> {
+    async fn next(&mut self) -> Option<ReceivedRequest> {
         timeout(Duration::from_hours(1), self.asked.recv()).await.ok().flatten()
     }
 
@@ -144,7 +144,7 @@ impl Scene {
         else {
             panic!("the client asks for no subscription");
         };
-        let _ = answer.send(Answer::Subscription(GetTelemetrySubscriptionsResponse {
+        let _ = answer.send(ScriptedResponse::Subscription(GetTelemetrySubscriptionsResponse {
             client_instance_id: INSTANCE,
             subscription_id,
             accepted_compression_types: vec![99, 1],
@@ -167,7 +167,7 @@ impl Scene {
         assert!(has(SENT.as_bytes()) && !has(b"record.send.rate"), "{data:?}");
         assert!(has(&[&[0x21][..], &records.to_le_bytes()].concat()), "{records}: {data:?}");
         assert_eq!(request.client_instance_id, INSTANCE);
-        let _ = answer.send(Answer::Push(code));
+        let _ = answer.send(ScriptedResponse::Push(code));
         (request.subscription_id, request.terminating)
     }
 
@@ -195,7 +195,7 @@ async fn nothing_is_sent_unless_client_and_broker_both_want_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_record_is_pushed_once_through_refusals_and_up_to_the_close() {
+async fn each_record_is_counted_once_across_rejected_and_final_pushes() {
     let mut scene = Scene::subscribed().await;
     let began = Instant::now();
     scene.send_records(5);
@@ -241,7 +241,7 @@ async fn last_push_passes_a_long_poll_and_a_silent_broker_does_not_hold_up_the_c
 }
 
 #[tokio::test(start_paused = true)]
-async fn pushes_go_on_after_a_lost_connection_and_end_with_a_refusal_or_the_cluster() {
+async fn pushes_survive_a_disconnect_and_stop_on_rejection_or_drop() {
     let mut scene = Scene::subscribed().await;
     scene.send_records(1);
     drop(scene.next().await.expect("a push"));

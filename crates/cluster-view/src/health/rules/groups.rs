@@ -20,7 +20,7 @@ const UNSTABLE_WINDOW_MS: i64 = 10 * MINUTE_MS;
 const REMOVALS_MIN: usize = 3;
 const DEPARTURES_MIN: usize = 5;
 
-pub(super) fn falling_back(facts: &Facts) -> Vec<Finding> {
+pub(super) fn falling_behind(facts: &Facts) -> Vec<Finding> {
     let finding = |group: &Group| {
         // The commit rate is unreliable during the first minute after a rebalance.
         let latest = group.history.as_ref()?.rebalances.last();
@@ -28,8 +28,8 @@ pub(super) fn falling_back(facts: &Facts) -> Vec<Finding> {
             return None;
         }
         let falling: Vec<&Position> =
-            group.positions.iter().filter(|position| falls_back(position)).collect();
-        let Trend::FallsBack(growth) = Trend::of(falling.iter().copied())? else { return None };
+            group.positions.iter().filter(|position| is_falling_behind(position)).collect();
+        let Trend::FallingBehind(growth) = Trend::of(falling.iter().copied())? else { return None };
         let read: f64 = falling.iter().filter_map(|position| position.read_rate).sum();
         let mut members: Vec<&str> =
             falling.iter().filter_map(|one| Some(group.member_of(one)?.name())).collect();
@@ -62,8 +62,8 @@ pub(super) fn falling_back(facts: &Facts) -> Vec<Finding> {
 
 /// Returns whether a position is falling behind. Stale offsets for a topic that the group no longer
 /// consumes are ignored.
-fn falls_back(position: &Position) -> bool {
-    let Some(Trend::FallsBack(growth)) = Trend::of([position]) else { return false };
+fn is_falling_behind(position: &Position) -> bool {
+    let Some(Trend::FallingBehind(growth)) = Trend::of([position]) else { return false };
     let is_read = position.member.is_some() || position.read_rate > Some(0.0);
     let least = (growth * FALLING_SECONDS_MIN)
         .max(position.write_rate.unwrap_or_default() * WAITING_SECONDS_MIN);
@@ -198,7 +198,7 @@ pub(super) fn stopped(facts: &Facts) -> Vec<Finding> {
     let finding = |group: &Group| {
         let quiet_ms =
             facts.now_ms - group.positions.iter().filter_map(|one| one.committed_at_ms).max()?;
-        let Trend::FallsBack(growth) = group.trend()? else { return None };
+        let Trend::FallingBehind(growth) = group.trend()? else { return None };
         (5 * MINUTE_MS..DAY_MS).contains(&quiet_ms).then(|| Finding {
             urgency: Urgency::Look,
             rule: "no-members",
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn group_is_behind_once_its_lag_is_five_minutes_of_falling_back() {
+    fn group_is_reported_after_five_minutes_of_lag_growth() {
         let expected =
             "behind group g falls back by 40/s: 100/s are written to t-0, 60/s read by app";
         assert_eq!(lines(&reading(12_000, 60.0)), [expected]);
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn abandoned_group_needs_a_person_only_before_offsets_with_lag_expire() {
+    fn abandoned_group_needs_attention_only_before_offsets_with_lag_expire() {
         assert!(lines(&abandoned(1_000_000, 3.0)).is_empty());
         assert!(
             lines(&abandoned(1_000_000, 0.5))[0]

@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn failing_job_needs_attention_and_shows_its_last_error() {
         let health = health(1, 30);
-        assert!(health.needs_person());
+        assert!(health.needs_attention());
         let finding = &health.findings[0];
         assert_eq!(finding.subject, Subject::Broker(1));
         assert_eq!(

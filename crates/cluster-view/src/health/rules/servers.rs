@@ -4,7 +4,7 @@ use ottla_client::TopicPartition;
 
 use crate::figures::{count, counted};
 use crate::groups::Group;
-use crate::health::facts::PassedRecords;
+use crate::health::facts::SkippedRecords;
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::services::connect::Connector;
 use crate::services::sql::Query;
@@ -68,8 +68,8 @@ fn with_repair(failed: Finding) -> Finding {
     }
 }
 
-pub(super) fn passed_records(facts: &Facts) -> Vec<Finding> {
-    let finding = |(query, passed): (&String, &PassedRecords)| Finding {
+pub(super) fn skipped_records(facts: &Facts) -> Vec<Finding> {
+    let finding = |(query, passed): (&String, &SkippedRecords)| Finding {
         urgency: Urgency::Look,
         rule: "records-passed-over",
         subject: Subject::Query(query.clone()),
@@ -111,14 +111,14 @@ mod tests {
     }
 
     #[test]
-    fn failed_query_needs_a_person_and_passed_records_a_look() {
+    fn failed_query_is_urgent_and_skipped_records_are_informational() {
         let query = |id: &str, state: &str| Query {
             id: id.to_owned(),
             state: state.to_owned(),
             ..Query::default()
         };
         let failed = Query { cause: Some("no topic\ntrace".to_owned()), ..query("A", "ERROR") };
-        let passed = PassedRecords { count: 2, reason: "no JSON".to_owned(), record: None };
+        let passed = SkippedRecords { count: 2, reason: "no JSON".to_owned(), record: None };
         let queries = vec![failed, query("B", "RUNNING"), query("C", "PAUSED")];
         let facts = Facts { queries, passed_over: [("B".to_owned(), passed)].into(), ..cluster(1) };
         let look = "look query B has passed over 2 records within the last hour: no JSON";

@@ -5,7 +5,7 @@ fn targets(plan: &Plan) -> Vec<(i32, &[i32])> {
     plan.moves.iter().map(|one| (one.partition.partition, &one.to[..])).collect()
 }
 
-fn spread(placement: &Placement, brokers: &[i32]) -> Result<Plan, Obstacle> {
+fn spread(placement: &Placement, brokers: &[i32]) -> Result<Plan, ReassignmentError> {
     let all = placement.partitions.keys().cloned().collect();
     Plan::spread(placement, &all, &brokers.iter().copied().collect())
 }
@@ -23,7 +23,7 @@ fn drain_gives_each_replica_its_place_on_the_least_loaded_broker_and_moves_nothi
 }
 
 #[test]
-fn racks_stay_apart_before_load_counts_and_a_lost_rack_is_told() {
+fn rack_diversity_outranks_load_and_a_lost_rack_is_reported() {
     let mut placement = cluster(&["a", "a", "b", "b"], &[("t", &[&[1, 4], &[3], &[3]])]);
     let plan = Plan::drain(&placement, 4).expect("possible");
     assert_eq!((targets(&plan), plan.moves[0].loses_rack), (vec![(0, &[1, 3][..])], false));
@@ -46,7 +46,7 @@ fn refusal_names_the_topics_that_are_too_wide_and_the_brokers_that_cannot_help()
         "too few brokers are left for the replication factor of __consumer_offsets (3), t (3); \
          broker 4 is fenced, broker 5 does not answer, broker 6 is cordoned"
     );
-    assert_eq!(Plan::drain(&placement, 7), Err(Obstacle::UnknownBroker(7)));
+    assert_eq!(Plan::drain(&placement, 7), Err(ReassignmentError::UnknownBroker(7)));
 }
 
 #[test]
@@ -71,7 +71,10 @@ fn moves_under_way_are_left_awaited_or_taken_back() {
         leaderless: vec![key(3)],
     };
     assert_eq!(Plan::drain(&placement, 3), Ok(expected));
-    assert_eq!(spread(&placement, &[1, 2]), Err(Obstacle::Moving(vec![key(0), key(1), key(2)])));
+    assert_eq!(
+        spread(&placement, &[1, 2]),
+        Err(ReassignmentError::Moving(vec![key(0), key(1), key(2)]))
+    );
 }
 
 #[test]
@@ -96,5 +99,5 @@ fn spreading_gives_a_new_broker_its_share_and_leaves_an_even_topic_alone() {
     let plan = spread(&placement, &[3, 4]).expect("possible");
     assert_eq!(plan.moves.len(), 6);
     assert!(plan.moves.iter().all(|one| one.to == [3, 4] || one.to == [4, 3]), "{plan:?}");
-    assert!(matches!(spread(&placement, &[4]), Err(Obstacle::TooFewBrokers { .. })));
+    assert!(matches!(spread(&placement, &[4]), Err(ReassignmentError::TooFewBrokers { .. })));
 }

@@ -118,12 +118,12 @@ pub async fn check(
     let class = config.get(CLASS).map_or("", |class| class.trim());
     let path = format!("/connector-plugins/{}/config/validate", escaped(class));
     let answer = service.send(Method::PUT, &path, Some(&json!(config))).await?;
-    let mut mistakes = Vec::new();
+    let mut validation_errors = Vec::new();
     for value in elements(&answer["configs"]).map(|checked| &checked["value"]) {
-        mistakes
+        validation_errors
             .extend(elements(&value["errors"]).map(|error| (text(&value["name"]), text(error))));
     }
-    Ok(mistakes)
+    Ok(validation_errors)
 }
 
 /// Creates a connector.

@@ -52,11 +52,11 @@ fn shortest<'a>(old: &[&'a str], new: &[&'a str]) -> Option<Vec<Line<'a>>> {
             let mut in_old = reached.last().map_or(0, |before| last_edit(before, removals).0);
             let mut in_new = in_old + edits - 2 * removals;
             while old.get(in_old).is_some_and(|line| new.get(in_new) == Some(line)) {
-                in_old = in_old + 1;
-                in_new = in_new + 1;
+                in_old += 1;
+                in_new += 1;
             }
             if (in_old, in_new) == (old.len(), new.len()) {
-                return Some(way_back(old, new, &reached, removals));
+                return Some(backtrack(old, new, &reached, removals));
             }
             row.push(in_old);
         }
@@ -73,7 +73,7 @@ fn last_edit(before: &[usize], removals: usize) -> (usize, bool) {
     (by_removal.max(by_addition).unwrap_or_default(), by_removal > by_addition)
 }
 
-fn way_back<'a>(
+fn backtrack<'a>(
     old: &[&'a str],
     new: &[&'a str],
     reached: &[Vec<usize>],
@@ -87,8 +87,8 @@ fn way_back<'a>(
         lines.extend(old[after_edit..in_old].iter().rev().copied().map(Line::Same));
         (in_old, in_new) = (after_edit, in_new - (in_old - after_edit));
         if is_removal {
-            in_old = in_old - 1;
-            removals = removals - 1;
+            in_old -= 1;
+            removals -= 1;
             lines.push(Line::Removed(old[in_old]));
         } else {
             in_new -= 1;

@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use super::{Catalog, Query};
 use crate::Properties;
-use crate::patience::within;
 use crate::records::Reader;
 use crate::services::text;
+use crate::timeouts::within;
 use crate::topics::{led_partitions, offsets};
 
 /// Number of entries read from the end of the log, across all queries.

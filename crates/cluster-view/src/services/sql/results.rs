@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_tell_their_message_and_query() {
+    fn commands_report_their_message_and_query() {
         let created = outcome(r#"{"commandStatus": {"message": "Created", "queryId": "Q"}}"#);
         assert_eq!((created.query.as_deref(), created.tables.len()), (Some("Q"), 0));
         assert_eq!(created.remarks, ["Created"]);

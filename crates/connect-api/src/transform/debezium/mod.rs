@@ -49,7 +49,7 @@ fn field<'a>(row: &'a Struct, name: &str) -> Option<(&'a Schema, &'a Value)> {
 
 /// Defines an unsupported Debezium setting that is rejected, because ignoring it would change the
 /// records.
-fn unserved(name: &'static str) -> ConfigKey {
+fn unsupported_setting(name: &'static str) -> ConfigKey {
     ConfigKey::new(name, ConfigType::String, "Not supported.").or("").check(|name, value| {
         match value {
             ConfigValue::Text(text) if !text.is_empty() => {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{event, operation, row, unserved};
+use super::{event, operation, row, unsupported_setting};
 use crate::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, checks};
 use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
 use crate::error::ConnectError;
@@ -35,7 +35,7 @@ pub fn config() -> ConfigDef {
             "Whether to replace null with the column's default in the modes that add __deleted.",
         )
         .or("true"),
-        unserved("drop.fields.header.name"),
+        unsupported_setting("drop.fields.header.name"),
         key(
             "delete.handling.mode",
             "Superseded by delete.tombstone.handling.mode: drop, rewrite or none.",
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_stand_in_place_of_events() {
+    fn events_are_replaced_by_their_rows() {
         let plain = create(CLASS, &[]).expect("valid");
         let row = |text: &str| Some(text.to_owned());
         assert_eq!(shown(&*plain, record("c", None, Some(["1", "a"]))), row("Struct{id=1,note=a}"));

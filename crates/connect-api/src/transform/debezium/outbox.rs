@@ -6,7 +6,7 @@ use std::sync::Arc;
 use fancy_regex::Regex;
 
 use super::payload::PayloadReader;
-use super::{event, field, operation, row, unserved};
+use super::{event, field, operation, row, unsupported_setting};
 use crate::config::{ConfigDef, ConfigKey, ConfigType, ConfigValue, Properties, checks, invalid};
 use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
 use crate::error::ConnectError;
@@ -75,7 +75,7 @@ pub fn config() -> ConfigDef {
         )
         .or("warn")
         .check(|name, value| checks::one_of(name, value, &["warn", "error", "fatal"])),
-        unserved("table.field.event.schema.version"),
+        unsupported_setting("table.field.event.schema.version"),
     ])
 }
 

@@ -45,7 +45,7 @@ pub struct Row<C, E> {
     pub cells: Vec<C>,
 }
 
-struct Held<C> {
+struct BufferedRow<C> {
     key: Key,
     cells: Vec<C>,
     /// False once the row has been deleted or a change event has carried all of its values.
@@ -59,7 +59,7 @@ pub struct Chunk<C, E> {
     pub(super) range: Range,
     /// Whether this is the last chunk of the range.
     pub(super) is_last: bool,
-    rows: VecDeque<Held<C>>,
+    rows: VecDeque<BufferedRow<C>>,
     /// Columns that identify the row of a change.
     identity: Vec<String>,
     /// Row indexes, keyed by the values of the `identity` columns.
@@ -87,7 +87,7 @@ impl<C: Cell, E> Chunk<C, E> {
             }
         }
         let is_last = rows.len() <= size;
-        let held = |(key, cells)| Held { key, cells, is_due: true };
+        let held = |(key, cells)| BufferedRow { key, cells, is_due: true };
         let rows = rows.into_iter().take(size).map(held).collect();
         Ok(Chunk { layout: Arc::new(layout), range, is_last, rows, identity, indexes })
     }
@@ -108,8 +108,10 @@ impl<C: Cell, E> Chunk<C, E> {
         let Some(row) = self.row(&new) else { return true };
         let mut sent = 0;
         for (name, cell) in change.names.iter().zip(cells).filter(|(_, cell)| cell.is_sent()) {
-            let place = layout.names.iter().position(|known| known == name);
-            if let Some(held) = place.and_then(|place| row.cells.get_mut(place)) {
+            let column_index = layout.names.iter().position(|known| known == name);
+            if let Some(held) =
+                column_index.and_then(|column_index| row.cells.get_mut(column_index))
+            {
                 held.clone_from(cell);
                 sent += 1;
             }
@@ -124,11 +126,11 @@ impl<C: Cell, E> Chunk<C, E> {
     /// Removes the next row and returns its key, along with the row unless a change has superseded
     /// it. No change may be applied after the first call.
     pub(super) fn take(&mut self) -> Option<(Key, Option<Row<C, E>>)> {
-        let Held { key, cells, is_due } = self.rows.pop_front()?;
+        let BufferedRow { key, cells, is_due } = self.rows.pop_front()?;
         Some((key, is_due.then(|| Row { layout: Arc::clone(&self.layout), cells })))
     }
 
-    fn row(&mut self, identity: &[String]) -> Option<&mut Held<C>> {
+    fn row(&mut self, identity: &[String]) -> Option<&mut BufferedRow<C>> {
         self.rows.get_mut(*self.indexes.get(identity)?)
     }
 }
@@ -136,8 +138,8 @@ impl<C: Cell, E> Chunk<C, E> {
 /// Returns the values of `columns` in a row, or `None` if any is missing or null.
 fn identify<C: Cell>(columns: &[String], names: &[String], cells: &[C]) -> Option<Vec<String>> {
     let value = |column: &String| {
-        let place = names.iter().position(|name| name == column)?;
-        cells.get(place)?.identity().map(Cow::into_owned)
+        let column_index = names.iter().position(|name| name == column)?;
+        cells.get(column_index)?.identity().map(Cow::into_owned)
     };
     columns.iter().map(value).collect()
 }

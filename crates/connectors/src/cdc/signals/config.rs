@@ -68,7 +68,7 @@ pub fn is_consumer_key(name: &str) -> bool {
     name.starts_with(CONSUMER)
 }
 
-fn unserved_channels(settings: &Settings) -> Vec<String> {
+fn unsupported_channels(settings: &Settings) -> Vec<String> {
     let channels = settings.list(CHANNELS);
     let others = channels.iter().filter(|item| !["source", "kafka", ""].contains(&item.as_str()));
     others
@@ -109,7 +109,7 @@ impl SignalConfig {
         let prefix = settings.string("topic.prefix");
         let consumer = has("kafka").then(|| consumer(settings, properties, &prefix)).flatten();
         let table = parts(&settings.string(TABLE));
-        let mut unused = unserved_channels(settings);
+        let mut unused = unsupported_channels(settings);
         if has("kafka") && consumer.is_none() {
             unused.push(format!("the signal channel kafka is disabled: {SERVERS} is missing"));
         }

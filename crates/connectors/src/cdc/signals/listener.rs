@@ -24,7 +24,7 @@ const TOPIC: &str = "incremental_snapshot_signal_topic";
 /// Initial backoff before a chunk is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Initial timeout for a window to close.
-const WINDOW_PATIENCE: Duration = Duration::from_secs(30);
+const WINDOW_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of times that consecutive failures double the backoff and the timeout.
 const DOUBLINGS_MAX: u32 = 8;
 
@@ -43,7 +43,7 @@ pub struct Signals<C, E> {
     /// Earliest time at which the next chunk may be read.
     retry_at: Instant,
     /// Deadline for the open window to close.
-    give_up_at: Instant,
+    window_deadline: Instant,
 }
 
 impl<C: Cell, E: Send + Sync> Signals<C, E> {
@@ -82,7 +82,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
             is_unsaved: false,
             failures: 0,
             retry_at: Instant::now(),
-            give_up_at: Instant::now(),
+            window_deadline: Instant::now(),
         })
     }
 
@@ -112,7 +112,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         database: &mut dyn Database<C, E>,
         row: &[C],
     ) -> Result<(), ConnectError> {
-        let [id, kind, data] = [0, 1, 2].map(|place| text(row, place));
+        let [id, kind, data] = [0, 1, 2].map(|position| text(row, position));
         if kind == CLOSE {
             self.reach_mark(&id, "-close");
         } else if kind != OPEN && self.config.reads_table {
@@ -137,8 +137,8 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     }
 
     /// Records that the stream has delivered all transactions before this log position.
-    pub fn reach(&mut self, place: u64) {
-        self.snapshots.reach(&Closing::Place(place));
+    pub fn reach(&mut self, position: u64) {
+        self.snapshots.reach(&Closing::Place(position));
     }
 
     /// Returns true if there is [work](Self::work) to do or there are [rows](Self::next_row) to
@@ -205,7 +205,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         let range = range.cloned();
         match reading::in_window(database, &self.config, (&request, range.as_ref())).await {
             Ok(Some((chunk, closing))) => {
-                self.give_up_at = Instant::now() + WINDOW_PATIENCE * 2_u32.pow(self.failures);
+                self.window_deadline = Instant::now() + WINDOW_TIMEOUT * 2_u32.pow(self.failures);
                 self.snapshots.hold(chunk, closing);
             }
             Ok(None) => self.end_table(None),
@@ -273,7 +273,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
 
     fn next_time(&self) -> Option<Instant> {
         if self.snapshots.is_waiting() {
-            Some(self.give_up_at)
+            Some(self.window_deadline)
         } else {
             self.snapshots.wanted().map(|_| self.retry_at)
         }
@@ -298,6 +298,6 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
 }
 
 /// Returns a column of the signaling table as a string, without `char` padding.
-fn text<C: Cell>(row: &[C], place: usize) -> String {
-    row.get(place).and_then(Cell::identity).unwrap_or_default().trim().to_owned()
+fn text<C: Cell>(row: &[C], position: usize) -> String {
+    row.get(position).and_then(Cell::identity).unwrap_or_default().trim().to_owned()
 }

@@ -120,9 +120,9 @@ impl Execute {
     /// # Errors
     /// No table matches, or a filter applies to none of the matching tables.
     pub fn requests(&self, signal: &str, all: &[String]) -> Result<Vec<Request>, String> {
-        let place = |name: &str| self.tables.iter().position(|pattern| pattern.has(name));
+        let pattern_index = |name: &str| self.tables.iter().position(|pattern| pattern.has(name));
         let mut names: Vec<(usize, &String)> =
-            all.iter().filter_map(|name| Some((place(name)?, name))).collect();
+            all.iter().filter_map(|name| Some((pattern_index(name)?, name))).collect();
         names.sort();
         if names.is_empty() {
             let patterns: Vec<&str> = self.tables.iter().map(|one| one.text.as_str()).collect();

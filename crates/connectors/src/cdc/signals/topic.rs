@@ -32,11 +32,12 @@ impl Topic {
         (topic, key): (&str, &str),
         last: Option<i64>,
     ) -> Result<Topic, ConnectError> {
-        let unfit = |error: String| ConnectError::config(format!("signal consumer: {error}"));
-        let config =
-            ConsumerConfig::from_properties(settings).map_err(|error| unfit(error.to_string()))?;
+        let config_error =
+            |error: String| ConnectError::config(format!("signal consumer: {error}"));
+        let config = ConsumerConfig::from_properties(settings)
+            .map_err(|error| config_error(error.to_string()))?;
         let consumer = Consumer::new(config.with_logged_warnings())
-            .map_err(|error| unfit(error.to_string()))?;
+            .map_err(|error| config_error(error.to_string()))?;
         let (out, signals) = mpsc::channel(SIGNALS_MAX);
         let topic = topic.to_owned();
         let key = key.to_owned();

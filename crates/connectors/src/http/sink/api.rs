@@ -135,7 +135,7 @@ impl Tokens {
         if !answer.status().is_success() {
             // Report only the error code, because the rest of the response may echo the secret.
             let code = Bytes::from(member("error").unwrap_or_default().to_owned());
-            return Err(Failure::of_answer(&issuer, &answer.map(|_| code)));
+            return Err(Failure::from_response(&issuer, &answer.map(|_| code)));
         }
         let Some(token) = member(&self.token_name) else {
             let message = format!("the response from {issuer} has no {}", self.token_name);

@@ -21,7 +21,7 @@ const RETRY_ON: &str = "retry.on.status.codes";
 
 /// Confluent's default for `max.retries`. It applies if `retry.on.status.codes` is set, because
 /// that list may include permanent errors.
-const USUAL_RETRIES_MAX: u64 = 10;
+const DEFAULT_RETRIES_MAX: u64 = 10;
 
 /// Confluent's `HttpSinkConnector`: a request for each record or batch, at an address that may depend on the record.
 pub struct ConfluentHttpSink;
@@ -188,7 +188,7 @@ fn sink_config(settings: &Settings, properties: &Properties) -> Result<SinkConfi
         api: api(settings)?,
         format: format(settings, properties),
         retry_pause: keys::duration(settings, "retry.backoff.ms"),
-        retries_max: retries_max.or(retry_on.is_some().then_some(USUAL_RETRIES_MAX)),
+        retries_max: retries_max.or(retry_on.is_some().then_some(DEFAULT_RETRIES_MAX)),
         retry_on,
         on_error: match settings.string("behavior.on.error").to_ascii_lowercase().as_str() {
             "log" => OnError::Log,

@@ -63,7 +63,7 @@ pub struct Part {
 
 impl Part {
     /// True if both may be sent in one request.
-    pub fn goes_with(&self, other: &Part) -> bool {
+    pub fn can_batch_with(&self, other: &Part) -> bool {
         let have_values = self.value.is_some() && other.value.is_some();
         have_values && self.url == other.url && self.batch_key == other.batch_key
     }
@@ -143,12 +143,12 @@ fn filled(
     value_of: impl Fn(&str) -> Result<String, ConnectError>,
 ) -> Result<String, ConnectError> {
     let mut text = String::new();
-    while let Some((before, behind)) = rest.split_once("${")
-        && let Some((name, behind)) = behind.split_once('}')
+    while let Some((before, remainder)) = rest.split_once("${")
+        && let Some((name, remainder)) = remainder.split_once('}')
     {
         text.push_str(before);
         text.push_str(&value_of(name)?);
-        rest = behind;
+        rest = remainder;
     }
     text.push_str(rest);
     Ok(text)

@@ -24,7 +24,7 @@ use crate::outbound::{Backoff, Failure, passes};
 const CALL_MAX: Duration = Duration::from_secs(60);
 
 /// A record and its original position.
-type Placed<'a> = (&'a ConnectRecord, &'a RecordPlace);
+type PositionedRecord<'a> = (&'a ConnectRecord, &'a RecordPlace);
 
 /// A task of either HTTP sink.
 pub struct HttpTask {
@@ -65,7 +65,7 @@ impl SinkTask for HttpTask {
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         Box::pin(async move {
             self.backoff.ready().await?;
-            let mut open: Vec<Placed<'_>> = records.iter().zip(places).collect();
+            let mut open: Vec<PositionedRecord<'_>> = records.iter().zip(places).collect();
             open.retain(|(_, place)| {
                 self.done.get(&partition_of(place)).is_none_or(|next| place.offset >= *next)
             });
@@ -114,7 +114,7 @@ impl HttpTask {
         }
     }
 
-    async fn send_all(&mut self, mut open: &[Placed<'_>]) -> Result<(), ConnectError> {
+    async fn send_all(&mut self, mut open: &[PositionedRecord<'_>]) -> Result<(), ConnectError> {
         let begun = Instant::now();
         // A rejection that is not tolerated fails the task, so no later record may be sent.
         while !open.is_empty() && (self.config.tolerates || self.refused.is_empty()) {
@@ -135,7 +135,7 @@ impl HttpTask {
 
     /// Sends the first record along with any that can share its request. Returns the number of
     /// records completed.
-    async fn send_first(&mut self, open: &[Placed<'_>]) -> Result<usize, ConnectError> {
+    async fn send_first(&mut self, open: &[PositionedRecord<'_>]) -> Result<usize, ConnectError> {
         let (record, place) = open[0];
         let mut parts = match self.config.format.part(record) {
             Ok(Some(part)) => vec![part],
@@ -150,7 +150,7 @@ impl HttpTask {
         let count_max = if self.alone > 0 { 1 } else { self.config.format.batch_max };
         for (record, _) in open.iter().take(count_max).skip(1) {
             match self.config.format.part(record) {
-                Ok(Some(part)) if part.goes_with(&parts[0]) => parts.push(part),
+                Ok(Some(part)) if part.can_batch_with(&parts[0]) => parts.push(part),
                 _ => break,
             }
         }
@@ -196,7 +196,7 @@ impl HttpTask {
             self.backoff.succeeded();
             return Ok(Verdict::Accepted(answer));
         }
-        let Failure { error, retry_after } = Failure::of_answer(server(url), &answer);
+        let Failure { error, retry_after } = Failure::from_response(server(url), &answer);
         let retry_on = self.config.retry_on.as_ref();
         let error = if retry_on.map_or(passes(status), |codes| codes.has(status)) {
             ConnectError::retriable(error.message)
@@ -213,7 +213,7 @@ impl HttpTask {
 
     async fn refuse(
         &mut self,
-        (record, place): Placed<'_>,
+        (record, place): PositionedRecord<'_>,
         payload: Option<&Bytes>,
         answer: Option<&Response<Bytes>>,
         error: ConnectError,

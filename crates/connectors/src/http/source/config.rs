@@ -73,10 +73,10 @@ pub fn definition() -> ConfigDef {
             "Fully qualified name of a class in castorm's connector: {}.",
             served.join(", ")
         );
-        let key = text(name, "").importance(Importance::Low).check(is_served_class);
+        let key = text(name, "").importance(Importance::Low).check(is_supported_class);
         ConfigKey { documentation: documentation.into(), ..key }
     });
-    ConfigDef::new(request_keys().into_iter().chain(answer_keys()).chain(classes))
+    ConfigDef::new(request_keys().into_iter().chain(response_keys()).chain(classes))
 }
 
 fn request_keys() -> Vec<ConfigKey> {
@@ -133,7 +133,7 @@ fn request_keys() -> Vec<ConfigKey> {
     ]
 }
 
-fn answer_keys() -> Vec<ConfigKey> {
+fn response_keys() -> Vec<ConfigKey> {
     let pointer = |name, documentation| text(name, documentation).check(is_pointer);
     vec![
         pointer(
@@ -172,7 +172,7 @@ fn answer_keys() -> Vec<ConfigKey> {
     ]
 }
 
-fn is_served_class(name: &str, value: &ConfigValue) -> Result<(), String> {
+fn is_supported_class(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::Text(class) = value else { return Ok(()) };
     let served =
         CLASSES.iter().find(|(key, _)| *key == name).map_or(&[][..], |(_, served)| *served);

@@ -146,11 +146,11 @@ impl PageFormat {
             elements.reverse();
         }
         let last_time = offset.timestamp();
-        let mut is_behind = false;
+        let mut is_past_offset = false;
         elements.retain(|element| {
             let is_later = element.timestamp.is_none() || element.timestamp > last_time;
-            let is_new = self.filter == Filter::All || is_later || is_behind;
-            is_behind |= self.filter == Filter::Offset && element.offset == *offset;
+            let is_new = self.filter == Filter::All || is_later || is_past_offset;
+            is_past_offset |= self.filter == Filter::Offset && element.offset == *offset;
             is_new
         });
         elements

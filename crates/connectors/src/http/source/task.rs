@@ -16,7 +16,7 @@ use super::offset::Offset;
 use crate::outbound::{Backoff, Failure};
 
 /// The maximum size of a response.
-const ANSWER_BYTES_MAX: usize = 32 * 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// An in-flight request.
 type Exchange = BoxFuture<'static, Result<Response<Bytes>, Failure>>;
@@ -70,9 +70,9 @@ impl HttpTask {
             };
             let mut read = BytesMut::new();
             while let Some(bytes) = timeout(read_timeout, body.next()).await.map_err(silent)?? {
-                if read.len() + bytes.len() > ANSWER_BYTES_MAX {
+                if read.len() + bytes.len() > RESPONSE_BYTES_MAX {
                     let message = format!(
-                        "the response from {server} has more than {ANSWER_BYTES_MAX} bytes"
+                        "the response from {server} has more than {RESPONSE_BYTES_MAX} bytes"
                     );
                     return Err(Failure::from(ConnectError::connect(message)));
                 }
@@ -127,6 +127,6 @@ impl HttpTask {
             tracing::info!(%server, %status, "response skipped by http.response.policy.codes.skip");
             return Ok(Bytes::new());
         }
-        Err(Failure::of_answer(server, &answer))
+        Err(Failure::from_response(server, &answer))
     }
 }

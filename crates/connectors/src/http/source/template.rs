@@ -10,7 +10,7 @@ use super::offset::Offset;
 use crate::http::text::encoded;
 use crate::instants::read_instant;
 
-const SERVED: &str = "the supported FreeMarker syntax is ${offset.NAME}, optionally with a default as !'TEXT' or \
+const SUPPORTED_SYNTAX: &str = "the supported FreeMarker syntax is ${offset.NAME}, optionally with a default as !'TEXT' or \
      with ?url, ?number, ?c, ?datetime.iso?long or ?datetime.iso?string['PATTERN']";
 
 /// A parsed template.
@@ -44,17 +44,17 @@ impl Template {
     /// Fails on a directive or an unsupported expression.
     pub fn parse(mut rest: &str) -> Result<Template, String> {
         if rest.contains("<#") || rest.contains("<@") {
-            return Err(format!("Directives are not supported; {SERVED}"));
+            return Err(format!("Directives are not supported; {SUPPORTED_SYNTAX}"));
         }
         let mut pieces = Vec::new();
-        while let Some((before, behind)) = rest.split_once("${") {
-            let (expression, behind) = behind.split_once('}').ok_or("A ${ has no }")?;
+        while let Some((before, remainder)) = rest.split_once("${") {
+            let (expression, remainder) = remainder.split_once('}').ok_or("A ${ has no }")?;
             let variable = variable(expression.trim());
             pieces.push(Piece::Text(before.to_owned()));
-            pieces.push(
-                variable.ok_or_else(|| format!("${{{expression}}} is not supported; {SERVED}"))?,
-            );
-            rest = behind;
+            pieces.push(variable.ok_or_else(|| {
+                format!("${{{expression}}} is not supported; {SUPPORTED_SYNTAX}")
+            })?);
+            rest = remainder;
         }
         pieces.push(Piece::Text(rest.to_owned()));
         Ok(Template(pieces))

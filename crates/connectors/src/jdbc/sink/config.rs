@@ -10,7 +10,7 @@ use ottla_connect_api::config::{
 
 use super::zones::DatabaseZone;
 use crate::cdc::marks::{self, Marks, PLACEHOLDER};
-use crate::jdbc::database::{self, Maker, TIME_ZONE};
+use crate::jdbc::database::{self, TIME_ZONE, Vendor};
 use crate::jdbc::{Dialect, Quotes};
 use crate::zone::Zone;
 
@@ -47,15 +47,15 @@ impl KeyMode {
 }
 
 /// Returns the definitions of all settings.
-pub fn definition(maker: Maker) -> ConfigDef {
-    let insert_mode = match maker {
-        Maker::Confluent => ConfigKey::new(
+pub fn definition(vendor: Vendor) -> ConfigDef {
+    let insert_mode = match vendor {
+        Vendor::Confluent => ConfigKey::new(
             "insert.mode",
             ConfigType::String,
             "How records are written: insert, upsert or update.",
         )
         .check(|name, value| checks::one_of_any_case(name, value, &["insert", "upsert", "update"])),
-        Maker::Aiven => ConfigKey::new(
+        Vendor::Aiven => ConfigKey::new(
             "insert.mode",
             ConfigType::String,
             "How records are written: insert, multi (same as insert), upsert or update.",
@@ -67,7 +67,7 @@ pub fn definition(maker: Maker) -> ConfigDef {
     let mut keys = Vec::from(database::keys());
     keys.push(insert_mode.importance(Importance::High).or("insert"));
     keys.extend(common_keys());
-    if maker == Maker::Aiven {
+    if vendor == Vendor::Aiven {
         keys.extend([
             ConfigKey::new("sql.quote.identifiers", ConfigType::Boolean, "Quote SQL identifiers.")
                 .or("true"),
@@ -215,7 +215,7 @@ impl SinkConfig {
     /// # Errors
     /// A value is invalid, or two settings conflict.
     pub(super) fn new(
-        maker: Maker,
+        vendor: Vendor,
         settings: &Settings,
         properties: &Properties,
     ) -> Result<SinkConfig, ConnectError> {
@@ -268,7 +268,7 @@ impl SinkConfig {
             creates: settings.flag("auto.create"),
             evolves: settings.flag("auto.evolve"),
             quotes: lower("quote.sql.identifiers") != "never"
-                && (maker != Maker::Aiven || settings.flag("sql.quote.identifiers")),
+                && (vendor != Vendor::Aiven || settings.flag("sql.quote.identifiers")),
             retries_max: settings.number("max.retries").map(|max| max.max(0).unsigned_abs()),
             retry_pause: Duration::from_millis(
                 settings.number("retry.backoff.ms").unwrap_or(0).max(0).unsigned_abs(),
@@ -316,7 +316,7 @@ pub fn config(pairs: &[(&str, &str)]) -> Result<SinkConfig, ConnectError> {
     let base = [("connection.url", "jdbc:postgresql://h/d?user=u"), ("name", "sink")];
     let pairs = base.iter().chain(pairs);
     let properties = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    SinkConfig::new(Maker::Aiven, &definition(Maker::Aiven).parse(&properties)?, &properties)
+    SinkConfig::new(Vendor::Aiven, &definition(Vendor::Aiven).parse(&properties)?, &properties)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use super::config::{self, SinkConfig};
 use super::dialect::SinkDialect;
 use super::writer::Writer;
-use crate::jdbc::database::{Database, Maker, is_driver_key};
+use crate::jdbc::database::{Database, Vendor, is_driver_key};
 use crate::mysql::dialect::MySql;
 use crate::postgres::dialect::Postgres;
 
@@ -34,7 +34,7 @@ impl Connector for PostgresSink {
     }
 
     fn config(&self) -> ConfigDef {
-        config::definition(Maker::Confluent)
+        config::definition(Vendor::Confluent)
     }
 
     fn has_key(&self, name: &str) -> bool {
@@ -64,7 +64,7 @@ impl Connector for AivenJdbcSink {
     }
 
     fn config(&self) -> ConfigDef {
-        config::definition(Maker::Aiven)
+        config::definition(Vendor::Aiven)
     }
 
     fn has_key(&self, name: &str) -> bool {
@@ -85,7 +85,7 @@ impl SinkConnector for PostgresSink {
         &'a self,
         config: &'a Properties,
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
-        Box::pin(ready(start(Maker::Confluent, config)))
+        Box::pin(ready(start(Vendor::Confluent, config)))
     }
 }
 
@@ -94,14 +94,14 @@ impl SinkConnector for AivenJdbcSink {
         &'a self,
         config: &'a Properties,
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
-        Box::pin(ready(start(Maker::Aiven, config)))
+        Box::pin(ready(start(Vendor::Aiven, config)))
     }
 }
 
-fn start(maker: Maker, properties: &Properties) -> Result<Box<dyn SinkTask>, ConnectError> {
-    let settings = config::definition(maker).parse(properties)?;
+fn start(vendor: Vendor, properties: &Properties) -> Result<Box<dyn SinkTask>, ConnectError> {
+    let settings = config::definition(vendor).parse(properties)?;
     let database = Database::new(&settings, properties)?;
-    let config = SinkConfig::new(maker, &settings, properties)?;
+    let config = SinkConfig::new(vendor, &settings, properties)?;
     Ok(match database {
         Database::Postgres(server) => task(Writer::<Postgres>::new(config, server)),
         Database::MySql(server) => task(Writer::<MySql>::new(config, server)),

@@ -132,7 +132,7 @@ pub struct Existing {
 pub struct Failure {
     pub error: ConnectError,
     /// Whether a record caused the failure, rather than the database or its tables.
-    pub is_of_record: bool,
+    pub is_caused_by_record: bool,
     /// Whether a new row lacks a `NOT NULL` value because the source connector never received it.
     pub lacks_unsent: bool,
 }
@@ -140,7 +140,7 @@ pub struct Failure {
 impl Failure {
     /// Wraps an error that the rows may have caused.
     pub fn refused(error: impl DatabaseError, action: &str) -> Failure {
-        Failure { is_of_record: error.is_of_row(), ..Failure::broken(error, action) }
+        Failure { is_caused_by_record: error.is_of_row(), ..Failure::broken(error, action) }
     }
 
     /// Wraps an error that no record caused.
@@ -150,12 +150,12 @@ impl Failure {
 
     /// Wraps a task error that no record caused.
     pub fn of_task(error: ConnectError) -> Failure {
-        Failure { error, is_of_record: false, lacks_unsent: false }
+        Failure { error, is_caused_by_record: false, lacks_unsent: false }
     }
 }
 
 impl From<ConnectError> for Failure {
     fn from(error: ConnectError) -> Failure {
-        Failure { is_of_record: !error.is_retriable(), ..Failure::of_task(error) }
+        Failure { is_caused_by_record: !error.is_retriable(), ..Failure::of_task(error) }
     }
 }

@@ -11,7 +11,7 @@ use ottla_connect_api::record::ConnectRecord;
 use super::config::{KeyMode, SinkConfig};
 
 /// Default key columns for `pk.mode=kafka`.
-const PLACE: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
+const KAFKA_KEY_COLUMNS: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
 
 /// The part of a record that supplies a column's value.
 #[derive(Clone, Debug, PartialEq)]
@@ -180,13 +180,13 @@ fn keys(
         KeyMode::None => Ok(Vec::new()),
         KeyMode::Kafka => {
             let names: Vec<&str> = match fields.len() {
-                0 => PLACE.into(),
+                0 => KAFKA_KEY_COLUMNS.into(),
                 3 => fields.iter().map(String::as_str).collect(),
                 _ => {
                     return Err(refused(format!(
                         "PK mode for table '{table}' is {mode} so there should either be no field names defined for \
                          defaults [{}] to be applicable, or exactly 3, defined fields are: [{}]",
-                        PLACE.join(", "),
+                        KAFKA_KEY_COLUMNS.join(", "),
                         fields.join(", ")
                     )));
                 }
@@ -322,7 +322,12 @@ mod tests {
         );
         assert_eq!(
             names(&[("pk.mode", "kafka"), ("fields.whitelist", "a")]),
-            Ok(vec![key(PLACE[0]), key(PLACE[1]), key(PLACE[2]), plain("a")])
+            Ok(vec![
+                key(KAFKA_KEY_COLUMNS[0]),
+                key(KAFKA_KEY_COLUMNS[1]),
+                key(KAFKA_KEY_COLUMNS[2]),
+                plain("a")
+            ])
         );
         assert!(names(&[("pk.mode", "record_key"), ("pk.fields", "x")]).is_err());
     }

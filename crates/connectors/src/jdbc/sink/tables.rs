@@ -208,9 +208,9 @@ impl<D: SinkDialect> Definer<'_, D> {
 
     /// Warns if the table's indexes could make an upsert miss the row with its key.
     async fn examine(&mut self, all: &[SinkColumn]) -> Result<(), Failure> {
-        let flaw = self.connection.upsert_flaw(&self.name, all).await;
-        if let Some(flaw) = flaw.map_err(|error| unread(error, &self.name))? {
-            tracing::warn!(table = self.name, "{flaw}");
+        let warning = self.connection.upsert_flaw(&self.name, all).await;
+        if let Some(warning) = warning.map_err(|error| unread(error, &self.name))? {
+            tracing::warn!(table = self.name, "{warning}");
         }
         Ok(())
     }

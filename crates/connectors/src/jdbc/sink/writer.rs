@@ -29,7 +29,7 @@ pub struct Writer<D: SinkDialect> {
 
 /// Strategy for writing a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum WriteStrategy {
     Together,
     /// Writes records individually and skips the rejected records.
     OneByOne,
@@ -56,30 +56,30 @@ impl<D: SinkDialect> Writer<D> {
         records: &[ConnectRecord],
     ) -> Result<Vec<(usize, ConnectError)>, ConnectError> {
         self.relaxes = false;
-        for way in [Way::Together, Way::OneByOne] {
-            let mut written = self.attempt(records, way).await;
+        for strategy in [WriteStrategy::Together, WriteStrategy::OneByOne] {
+            let mut written = self.attempt(records, strategy).await;
             if self.config.evolves && written.as_ref().is_err_and(|failure| failure.lacks_unsent) {
                 self.relaxes = true;
-                written = self.attempt(records, way).await;
+                written = self.attempt(records, strategy).await;
             }
             match written {
-                Err(failure) if failure.is_of_record && self.config.tolerates => {}
+                Err(failure) if failure.is_caused_by_record && self.config.tolerates => {}
                 written => return written.map_err(|failure| failure.error),
             }
         }
-        self.attempt(records, Way::Checked).await.map_err(|failure| failure.error)
+        self.attempt(records, WriteStrategy::Checked).await.map_err(|failure| failure.error)
     }
 
     async fn attempt(
         &mut self,
         records: &[ConnectRecord],
-        way: Way,
+        strategy: WriteStrategy,
     ) -> Result<Vec<(usize, ConnectError)>, Failure> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.connect().await.map_err(Failure::of_task)?,
         };
-        let written = self.transaction(&mut connection, records, way).await;
+        let written = self.transaction(&mut connection, records, strategy).await;
         if written.is_ok() {
             self.connection = Some(connection);
         } else {
@@ -101,16 +101,16 @@ impl<D: SinkDialect> Writer<D> {
         &mut self,
         connection: &mut D,
         records: &[ConnectRecord],
-        way: Way,
+        strategy: WriteStrategy,
     ) -> Result<Vec<(usize, ConnectError)>, Failure> {
         if !D::DEFINES_IN_TRANSACTIONS {
             self.define_tables(connection, records).await?;
         }
         let begun = connection.run("BEGIN").await;
         begun.map_err(|error| Failure::broken(error, "cannot begin a transaction"))?;
-        let left_out = match way {
-            Way::Together => self.rows(connection, records).await.map(|()| Vec::new())?,
-            _ => self.one_by_one(connection, records, way).await?,
+        let left_out = match strategy {
+            WriteStrategy::Together => self.rows(connection, records).await.map(|()| Vec::new())?,
+            _ => self.one_by_one(connection, records, strategy).await?,
         };
         connection.run("COMMIT").await.map_err(|error| Failure::refused(error, "cannot commit"))?;
         Ok(left_out)
@@ -132,7 +132,7 @@ impl<D: SinkDialect> Writer<D> {
             }
             match self.tables.prepare(connection, &self.config, &table, record).await {
                 // The record will be rejected again when it is written.
-                Err(failure) if failure.is_of_record && self.config.tolerates => {}
+                Err(failure) if failure.is_caused_by_record && self.config.tolerates => {}
                 Err(failure) => return Err(failure),
                 Ok(_) => {}
             }
@@ -146,7 +146,7 @@ impl<D: SinkDialect> Writer<D> {
         &mut self,
         connection: &mut D,
         records: &[ConnectRecord],
-        way: Way,
+        strategy: WriteStrategy,
     ) -> Result<Vec<(usize, ConnectError)>, Failure> {
         let action = "cannot write an individual record";
         let mut left_out = Vec::new();
@@ -158,14 +158,14 @@ impl<D: SinkDialect> Writer<D> {
             let mut written = self.rows(connection, std::slice::from_ref(record)).await;
             if let Some(check) = D::CHECK_CONSTRAINTS
                 && written.is_ok()
-                && way == Way::Checked
+                && strategy == WriteStrategy::Checked
             {
                 written =
                     connection.run(check).await.map_err(|error| Failure::refused(error, action));
             }
             let end = match written {
                 Ok(()) => "RELEASE SAVEPOINT one",
-                Err(failure) if failure.is_of_record => {
+                Err(failure) if failure.is_caused_by_record => {
                     left_out.push((index, failure.error));
                     if D::DEFINES_IN_TRANSACTIONS {
                         // The rollback also removes any table that was created for the record.

@@ -9,14 +9,14 @@ use super::mode::Mode;
 use super::place::Place;
 use super::tables::{Tables, table_types};
 use crate::cdc::attempts::now_ns;
-use crate::jdbc::database::{self, Database, Maker, TIME_ZONE};
+use crate::jdbc::database::{self, Database, TIME_ZONE, Vendor};
 use crate::zone::Zone;
 
 /// Returns the definitions of all settings.
-pub fn definition(maker: Maker) -> ConfigDef {
+pub fn definition(vendor: Vendor) -> ConfigDef {
     let mut keys = Vec::from(database::keys());
     keys.extend(common_keys());
-    if maker == Maker::Aiven {
+    if vendor == Vendor::Aiven {
         let number = |name, text| ConfigKey::new(name, ConfigType::Long, text).or_null();
         keys.extend([
             number(

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use super::config::{self, SourceConfig};
 use super::reader::{Batch, Reader};
-use crate::jdbc::database::{Database, Maker, is_driver_key};
+use crate::jdbc::database::{Database, Vendor, is_driver_key};
 use crate::mysql::dialect::MySql;
 use crate::postgres::dialect::Postgres;
 
@@ -36,7 +36,7 @@ impl Connector for JdbcSource {
     }
 
     fn config(&self) -> ConfigDef {
-        config::definition(Maker::Confluent)
+        config::definition(Vendor::Confluent)
     }
 
     fn has_key(&self, name: &str) -> bool {
@@ -58,7 +58,7 @@ impl SourceConnector for JdbcSource {
         config: &'a Properties,
         offsets: &'a dyn SourceOffsets,
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
-        Box::pin(async move { start(Maker::Confluent, config, offsets) })
+        Box::pin(async move { start(Vendor::Confluent, config, offsets) })
     }
 }
 
@@ -76,7 +76,7 @@ impl Connector for AivenJdbcSource {
     }
 
     fn config(&self) -> ConfigDef {
-        config::definition(Maker::Aiven)
+        config::definition(Vendor::Aiven)
     }
 
     fn has_key(&self, name: &str) -> bool {
@@ -98,16 +98,16 @@ impl SourceConnector for AivenJdbcSource {
         config: &'a Properties,
         offsets: &'a dyn SourceOffsets,
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
-        Box::pin(async move { start(Maker::Aiven, config, offsets) })
+        Box::pin(async move { start(Vendor::Aiven, config, offsets) })
     }
 }
 
 fn start(
-    maker: Maker,
+    vendor: Vendor,
     properties: &Properties,
     offsets: &dyn SourceOffsets,
 ) -> Result<Box<dyn SourceTask>, ConnectError> {
-    let settings = config::definition(maker).parse(properties)?;
+    let settings = config::definition(vendor).parse(properties)?;
     let database = Database::new(&settings, properties)?;
     let config = SourceConfig::new(&settings, &database)?;
     let (sender, batches) = mpsc::channel(BATCHES_MAX);

@@ -137,13 +137,13 @@ fn like(key: &str, pattern: &str) -> Result<Regex, ConnectError> {
 mod tests {
     use super::super::config::definition;
     use super::*;
-    use crate::jdbc::database::Maker;
+    use crate::jdbc::database::Vendor;
 
     fn read(url: &str, pairs: &[(&str, &str)]) -> Result<String, ConnectError> {
         let base = [("connection.url", url), ("mode", "bulk"), ("topic.prefix", "")];
         let pairs = base.iter().chain(pairs);
         let config = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        let settings = definition(Maker::Confluent).parse(&config)?;
+        let settings = definition(Vendor::Confluent).parse(&config)?;
         let narrowed = Tables::new(&settings, &Database::new(&settings, &config)?)?;
         let names = ["public.orders", "public.users", "hr.users"]
             .into_iter()

@@ -55,13 +55,13 @@ impl<'a> Reader<'a> {
 
     fn fields(&mut self, depth: usize) -> Option<Document> {
         let mut fields = Vec::<(String, Bson)>::new();
-        let mut places = BTreeMap::new();
+        let mut indexes = BTreeMap::new();
         while !self.takes('}') {
             let name = self.name().filter(|_| self.takes(':'))?;
             let value = self.value(depth + 1)?;
             // The server would store duplicate names, so keep only the last value.
-            let place = *places.entry(name.clone()).or_insert(fields.len());
-            match fields.get_mut(place) {
+            let slot = *indexes.entry(name.clone()).or_insert(fields.len());
+            match fields.get_mut(slot) {
                 Some(field) => field.1 = value,
                 None => fields.push((name, value)),
             }
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn broken_texts_are_refused() {
+    fn malformed_json_is_rejected() {
         let deep = format!("{{a: {}", "[".repeat(100_000));
         for text in [
             "",

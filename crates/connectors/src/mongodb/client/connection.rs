@@ -28,7 +28,7 @@ pub struct Connection {
     /// The server's name in error messages.
     pub name: String,
     /// The reply timeout.
-    pub patience: Duration,
+    pub io_timeout: Duration,
     /// Fields that are added to every command.
     common: Document,
     socket: Box<dyn Socket>,
@@ -40,12 +40,12 @@ impl Connection {
         address: &Address,
         resolved: &[IpAddr],
         tls: Option<&ClientTls>,
-        patience: Duration,
+        io_timeout: Duration,
         common: Document,
     ) -> Result<Connection, ConnectError> {
         let name = format!("MongoDB at {address}");
-        let socket = within(&name, patience, address.connect_to(resolved, tls)).await?;
-        Ok(Connection { name, patience, common, socket })
+        let socket = within(&name, io_timeout, address.connect_to(resolved, tls)).await?;
+        Ok(Connection { name, io_timeout, common, socket })
     }
 
     /// Runs a command.
@@ -73,7 +73,7 @@ impl Connection {
             .encode()
             .ok_or_else(|| ConnectError::config("a name in a command has a zero byte"))?;
         let request = message(&body, field, documents);
-        let reply = within(&self.name, self.patience, exchange(&mut self.socket, &request))
+        let reply = within(&self.name, self.io_timeout, exchange(&mut self.socket, &request))
             .await?
             .ok_or_else(|| self.malformed())?;
         match reply.number("ok") {

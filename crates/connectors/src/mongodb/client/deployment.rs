@@ -9,7 +9,7 @@ use ottla_tls::ClientTls;
 use super::dns::Resolver;
 use super::login::log_in;
 use super::srv;
-use super::uri::{URI, USUAL_PORT};
+use super::uri::{DEFAULT_PORT, URI};
 use super::{Connection, MongoError, Uri};
 use crate::keys::{flag, given, refused, text};
 use crate::mongodb::bson::{Bson, Document};
@@ -112,7 +112,7 @@ impl Deployment {
         while let Some(address) = servers.get(failures.len()).cloned() {
             match self.greet_as(&uri, &address).await {
                 Ok((mut connection, hello)) if hello.flag("isWritablePrimary") => {
-                    connection.patience = self.uri.socket_timeout;
+                    connection.io_timeout = self.uri.socket_timeout;
                     if !self.uri.user.is_empty() {
                         log_in(&mut connection, &uri, &hello).await?;
                     }
@@ -179,7 +179,7 @@ impl Deployment {
 /// Returns the members that a server reports, primary first.
 fn members(hello: &Document) -> impl Iterator<Item = Address> {
     let names = hello.get("primary").into_iter().chain(hello.items("hosts"));
-    names.filter_map(Bson::as_str).filter_map(|name| Address::parse(name, USUAL_PORT))
+    names.filter_map(Bson::as_str).filter_map(|name| Address::parse(name, DEFAULT_PORT))
 }
 
 fn tls(uri: &Uri, properties: &Properties) -> Result<Option<ClientTls>, ConnectError> {

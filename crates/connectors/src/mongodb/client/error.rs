@@ -6,7 +6,7 @@ use crate::mongodb::bson::{Bson, Document};
 use crate::outbound::Failure;
 
 /// Transient error codes.
-const PASSING: [&[i64]; 5] = [
+const TRANSIENT_CODES: [&[i64]; 5] = [
     // Other servers are unreachable.
     &[6, 7, 89, 133, 234, 9001],
     // The server is starting, shutting down, or no longer the primary.
@@ -18,7 +18,7 @@ const PASSING: [&[i64]; 5] = [
     // A collection has moved between shards.
     &[63, 150, 13388],
 ];
-const PASSING_LABELS: [&str; 2] = ["ResumableChangeStreamError", "RetryableWriteError"];
+const TRANSIENT_LABELS: [&str; 2] = ["ResumableChangeStreamError", "RetryableWriteError"];
 
 /// Failure of a command.
 #[derive(Clone, Debug)]
@@ -36,8 +36,8 @@ impl MongoError {
         let text = report.text("errmsg").unwrap_or_default();
         let message = format!("{server} answered with error {code}: {text}");
         let mut labels = report.items("errorLabels").iter().filter_map(Bson::as_str);
-        let passes = PASSING.iter().any(|codes| codes.contains(&code))
-            || labels.any(|label| PASSING_LABELS.contains(&label));
+        let passes = TRANSIENT_CODES.iter().any(|codes| codes.contains(&code))
+            || labels.any(|label| TRANSIENT_LABELS.contains(&label));
         let error =
             if passes { ConnectError::retriable(message) } else { ConnectError::connect(message) };
         MongoError { code, error }

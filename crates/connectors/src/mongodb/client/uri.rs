@@ -12,7 +12,7 @@ use crate::mongodb::bson::{Bson, Document};
 use crate::outbound::Address;
 
 pub const URI: &str = "connection.uri";
-pub const USUAL_PORT: u16 = 27017;
+pub const DEFAULT_PORT: u16 = 27017;
 const FORM: &str = "Expected mongodb://[USER:PASSWORD@]HOST[:PORT][,…][/[DATABASE][?OPTIONS]] or the same with mongodb+srv://, with reserved characters percent-encoded";
 
 /// Options that are ignored because they affect neither data nor security. Reads always go to the
@@ -113,7 +113,7 @@ impl Uri {
         let mut hosts: Vec<String> = hosts.split(',').map(str::to_owned).collect();
         let seeds = hosts
             .iter()
-            .map(|host| Address::parse(host, USUAL_PORT))
+            .map(|host| Address::parse(host, DEFAULT_PORT))
             .collect::<Option<_>>()
             .filter(|_| !database.contains('@'))
             .ok_or(FORM)?;
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strings_give_hosts_login_and_options() {
+    fn parses_hosts_credentials_and_options() {
         let text =
             "mongodb://ann:p%40ss@b:1,[::1]/shop?replicaSet=rs&TLS=true&w=2&retryWrites=true";
         let uri = Uri::parse(text).expect("valid");

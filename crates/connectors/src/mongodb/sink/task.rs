@@ -28,9 +28,9 @@ const BYTES_MAX: usize = 16 << 20;
 const WRITES_MAX: usize = 100_000;
 /// Codes for a command that failed because of one record: excessive nesting, invalid BSON, an
 /// invalid namespace, or excessive size.
-const OF_ONE_RECORD: [i64; 4] = [15, 22, 73, 10334];
+const RECORD_ERROR_CODES: [i64; 4] = [15, 22, 73, 10334];
 /// Write error codes that any record would get: unauthorized, or an Atlas limit.
-const OF_ALL_RECORDS: [i64; 2] = [13, 8000];
+const FATAL_WRITE_CODES: [i64; 2] = [13, 8000];
 const DUPLICATE_KEY: i64 = 11000;
 
 /// MongoDB's `MongoSinkConnector`.
@@ -224,7 +224,7 @@ impl MongoTask {
             .with("writeConcern", self.deployment.uri.write_concern.clone());
         let elements: Vec<&[u8]> = self.queue.range(..count).map(|write| &*write.bytes).collect();
         let reply = match connection.run_with(database, command, field, &elements).await {
-            Err(failure) if OF_ONE_RECORD.contains(&failure.code) => {
+            Err(failure) if RECORD_ERROR_CODES.contains(&failure.code) => {
                 if count == 1 {
                     return Ok(self.refuse(0, failure));
                 }
@@ -240,7 +240,7 @@ impl MongoTask {
             return Ok(count);
         };
         let failure = MongoError::of(&connection.name, report);
-        if failure.error.is_retriable() || OF_ALL_RECORDS.contains(&failure.code) {
+        if failure.error.is_retriable() || FATAL_WRITE_CODES.contains(&failure.code) {
             return Err(failure);
         }
         let index = report.number("index").and_then(|index| usize::try_from(index).ok());

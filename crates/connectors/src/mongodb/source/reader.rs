@@ -16,7 +16,7 @@ use crate::outbound::Backoff;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// Extra time allowed for a snapshot batch, whose pipeline may first scan an entire collection.
-const COPY_PATIENCE: Duration = Duration::from_secs(600);
+const SNAPSHOT_EXTRA_TIMEOUT: Duration = Duration::from_secs(600);
 const HISTORY_LOST: i64 = 286;
 /// Code for a resume token that the oplog does not have, and for a pipeline that changes the tokens.
 const STREAM_FATAL: i64 = 280;
@@ -113,7 +113,7 @@ impl Reader {
                 self.token.clone_from(&stream.resume_token);
                 stream.close(connection).await?;
             }
-            connection.patience = self.deployment.uri.socket_timeout + COPY_PATIENCE;
+            connection.io_timeout = self.deployment.uri.socket_timeout + SNAPSHOT_EXTRA_TIMEOUT;
             if let Some(events) = copy.next(connection, &self.config, settings).await? {
                 return Ok(Some(events));
             }
@@ -124,7 +124,7 @@ impl Reader {
     }
 
     async fn changes(&mut self, connection: &mut Connection) -> Result<Vec<Document>, MongoError> {
-        connection.patience = self.deployment.uri.socket_timeout + self.config.await_time;
+        connection.io_timeout = self.deployment.uri.socket_timeout + self.config.await_time;
         let mut stream = match self.stream.take() {
             Some(stream) => {
                 let options = Document::of("batchSize", self.config.batch_size)

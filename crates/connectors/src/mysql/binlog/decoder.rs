@@ -47,7 +47,7 @@ const MARIADB_GTID_LIST: u8 = 163;
 const COMPRESSED_QUERY: u8 = 165;
 /// Ignored events: stop, values and files for statement-based replication, group replication,
 /// version 2 heartbeats, checkpoints, and encryption.
-const WITHOUT_MEANING: [u8; 13] = [3, 5, 9, 11, 13, 14, 17, 28, 36, 37, 41, 161, 164];
+const IGNORED_EVENTS: [u8; 13] = [3, 5, 9, 11, 13, 14, 17, 28, 36, 37, 41, 161, 164];
 
 /// Events that delimit transactions and files, or that may change a table's definition. No reader can continue without them.
 const STRUCTURAL: [u8; 12] = [
@@ -185,7 +185,7 @@ impl Decoder {
                 let _number = cursor.u16()?;
                 Body::Incident(text(cursor.counted(1).unwrap_or_default()))
             }
-            _ if WITHOUT_MEANING.contains(&kind) || header.flags & IGNORABLE != 0 => {
+            _ if IGNORED_EVENTS.contains(&kind) || header.flags & IGNORABLE != 0 => {
                 Body::Other(kind)
             }
             _ => return Ok(None),

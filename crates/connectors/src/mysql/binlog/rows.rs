@@ -167,15 +167,15 @@ impl<'a> Images<'a> {
     fn read_image(&mut self, values: &mut Vec<Value<'a>>) -> Result<(), Malformed> {
         let (present, count) = self.shapes[0];
         let nulls = self.cursor.take(count.div_ceil(8))?;
-        let mut place = 0;
+        let mut null_index = 0;
         for (index, column) in self.rows.table.columns.iter().enumerate() {
             if !has_bit(present, index) {
                 values.push(Value::Absent);
                 continue;
             }
-            let is_null = has_bit(nulls, place);
+            let is_null = has_bit(nulls, null_index);
             values.push(if is_null { Value::Null } else { Value::read(&mut self.cursor, column)? });
-            place += 1;
+            null_index += 1;
         }
         Ok(())
     }

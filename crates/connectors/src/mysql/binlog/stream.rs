@@ -24,7 +24,7 @@ const FIRST_POSITION: u32 = 4;
 const HEARTBEAT_MIN: Duration = Duration::from_millis(1);
 const HEARTBEAT_MAX: Duration = Duration::from_secs(3600);
 /// Minimum read timeout.
-const SILENCE_MIN: Duration = Duration::from_secs(30);
+const READ_TIMEOUT_MIN: Duration = Duration::from_secs(30);
 
 /// A binlog dump request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl Stream {
         }
         connection.execute(&variables).await?;
         let mut packets = connection.into_packets();
-        packets.silence_max = Some(SILENCE_MIN.max(3 * heartbeat));
+        packets.silence_max = Some(READ_TIMEOUT_MIN.max(3 * heartbeat));
         packets.command(command, &request);
         packets.flush().await?;
         Ok(Stream { packets, decoder: Decoder::new(flavor) })

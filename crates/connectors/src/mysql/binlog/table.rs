@@ -18,7 +18,7 @@ pub(super) const COMPRESSED_VARCHAR: u8 = 141;
 
 /// Fields of the optional metadata.
 const SIGNS: u8 = 1;
-const USUAL_COLLATION: u8 = 2;
+const DEFAULT_COLLATION: u8 = 2;
 const COLLATIONS: u8 = 3;
 const NAMES: u8 = 4;
 const SET_LABELS: u8 = 5;
@@ -26,7 +26,7 @@ const ENUM_LABELS: u8 = 6;
 const GEOMETRIES: u8 = 7;
 const KEY: u8 = 8;
 const KEY_WITH_PREFIXES: u8 = 9;
-const USUAL_LABEL_COLLATION: u8 = 10;
+const DEFAULT_LABEL_COLLATION: u8 = 10;
 const LABEL_COLLATIONS: u8 = 11;
 const VISIBILITY: u8 = 12;
 const DIMENSIONS: u8 = 13;
@@ -138,7 +138,7 @@ impl TableMap {
             .iter_mut()
             .filter(|column| is_about(field, column.kind, flavor, year_has_sign))
             .collect();
-        let has_usual = field == USUAL_COLLATION || field == USUAL_LABEL_COLLATION;
+        let has_usual = field == DEFAULT_COLLATION || field == DEFAULT_LABEL_COLLATION;
         let usual = if has_usual { Some(value.packed_as()?) } else { None };
         for (index, column) in columns.iter_mut().enumerate() {
             // These bitmaps start with the most significant bit.
@@ -239,12 +239,12 @@ fn is_about(field: u8, kind: ColumnType, flavor: Flavor, year_has_sign: bool) ->
     match field {
         SIGNS if kind == Year => year_has_sign,
         SIGNS => matches!(kind, Tiny | Short | Medium | Long | LongLong | Float | Double | Decimal),
-        USUAL_COLLATION | COLLATIONS => match kind {
+        DEFAULT_COLLATION | COLLATIONS => match kind {
             Char | VarChar | Blob | Vector | Other(COMPRESSED_BLOB | COMPRESSED_VARCHAR) => true,
             Geometry => flavor == Flavor::MariaDb,
             _ => false,
         },
-        USUAL_LABEL_COLLATION | LABEL_COLLATIONS => matches!(kind, Enum | Set),
+        DEFAULT_LABEL_COLLATION | LABEL_COLLATIONS => matches!(kind, Enum | Set),
         NAMES | VISIBILITY => true,
         SET_LABELS => kind == Set,
         ENUM_LABELS => kind == Enum,

@@ -233,7 +233,7 @@ impl Connection {
         let packet = self.packets.read().await?;
         let expected = std::mem::replace(&mut self.expected, Expected::Unknown);
         let mut cursor = Cursor(&packet);
-        let behind = |status: u16| match status & MORE_RESULTS {
+        let expected_after = |status: u16| match status & MORE_RESULTS {
             0 => Expected::Nothing,
             _ => Expected::Result,
         };
@@ -245,7 +245,7 @@ impl Connection {
             (Expected::Row, _) if is_end(&packet) => {
                 let _warnings = cursor.u16()?;
                 let status = cursor.u16()?;
-                (Part::Border, behind(status))
+                (Part::Border, expected_after(status))
             }
             (Expected::Row, _) => (Part::Row(packet), Expected::Row),
             (Expected::Column, _) if is_end(&packet) => (Part::Border, Expected::Row),
@@ -254,7 +254,7 @@ impl Connection {
                 let count = cursor.packed()?;
                 let _last_id = cursor.packed()?;
                 let status = cursor.u16()?;
-                (Part::Count(count), behind(status))
+                (Part::Count(count), expected_after(status))
             }
             (_, WANTS_FILE) => {
                 return Err(MySqlError::protocol("LOAD DATA LOCAL is not supported"));

@@ -109,23 +109,23 @@ pub async fn log_in(
         NEEDED | IS_MYSQL | FOUND_ROWS | LONG_FLAG | TRANSACTIONS | MULTI_RESULTS;
     capabilities |= if encrypts { TLS } else { 0 };
     capabilities |= if server.database.is_empty() { 0 } else { WITH_DATABASE };
-    let mut answer: Vec<u8> = Vec::new();
-    answer.put_u32_le(capabilities);
-    answer.put_u32_le(1 << 30);
-    answer.put_u8(UTF8MB4);
-    answer.put_bytes(0, 23);
+    let mut response: Vec<u8> = Vec::new();
+    response.put_u32_le(capabilities);
+    response.put_u32_le(1 << 30);
+    response.put_u8(UTF8MB4);
+    response.put_bytes(0, 23);
     if encrypts {
         let tls = server.encryption.tls().map_err(|error| MySqlError::Protocol(error.message))?;
-        packets.reply(&answer);
+        packets.reply(&response);
         packets = packets.encrypted(&tls, &server.host).await?;
     }
     let proof = proof(greeting.plugin, server, &greeting.nonce);
-    answer.extend([server.user.as_bytes(), &[0, proof.len() as u8], &proof].concat());
+    response.extend([server.user.as_bytes(), &[0, proof.len() as u8], &proof].concat());
     if !server.database.is_empty() {
-        answer.extend(server.database.bytes().chain([0]));
+        response.extend(server.database.bytes().chain([0]));
     }
-    answer.extend(greeting.plugin.bytes().chain([0]));
-    packets.reply(&answer);
+    response.extend(greeting.plugin.bytes().chain([0]));
+    packets.reply(&response);
     authenticate(&mut packets, server, &greeting, encrypts).await?;
     Ok((packets, greeting))
 }

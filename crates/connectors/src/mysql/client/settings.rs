@@ -117,8 +117,8 @@ impl Server {
         let form = || refused("expected jdbc:mysql://HOST:PORT/DATABASE or jdbc:mariadb://…");
         let (is_mariadb, rest) = scheme(url).ok_or_else(form)?;
         let rest = rest.strip_prefix("//").ok_or_else(form)?;
-        let (place, options) = rest.split_once('?').unwrap_or((rest, ""));
-        let (address, database) = place.split_once('/').unwrap_or((place, ""));
+        let (location, options) = rest.split_once('?').unwrap_or((rest, ""));
+        let (address, database) = location.split_once('/').unwrap_or((location, ""));
         let (login, address) = address.rsplit_once('@').unwrap_or(("", address));
         let (login_user, login_password) = login.split_once(':').unwrap_or((login, ""));
         if address.contains([',', '(']) {

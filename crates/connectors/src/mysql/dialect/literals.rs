@@ -13,7 +13,7 @@ use crate::mysql::client::{push_bytes, quoted_text};
 /// The years 1 to 9999, in days since the Unix epoch.
 const DAYS: RangeInclusive<i64> = -719_162..=2_932_896;
 /// PostGIS flag in the geometry type indicating that an SRID follows.
-const HAS_SYSTEM: u32 = 0x2000_0000;
+const HAS_SRID: u32 = 0x2000_0000;
 
 /// A value before it is quoted.
 enum Plain {
@@ -196,8 +196,8 @@ fn shape(system: i32, binary: &[u8]) -> Option<Vec<u8>> {
     let (order, rest) = binary.split_first()?;
     let (kind, rest) = rest.split_first_chunk::<4>()?;
     let (kind, rest) = match u32::from_le_bytes(*kind) {
-        number if *order == 1 && number & HAS_SYSTEM != 0 => {
-            ((number & !HAS_SYSTEM).to_le_bytes(), rest.get(4..)?)
+        number if *order == 1 && number & HAS_SRID != 0 => {
+            ((number & !HAS_SRID).to_le_bytes(), rest.get(4..)?)
         }
         _ => (*kind, rest),
     };

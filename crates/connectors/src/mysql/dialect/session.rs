@@ -6,10 +6,10 @@ use crate::jdbc::{DatabaseError, Dialect};
 use crate::mysql::client::{Connection, MySqlError, Row, Server, failed};
 
 /// Error codes for a table or column that already exists.
-const MADE_ALREADY: [u16; 2] = [1050, 1060];
+const ALREADY_EXISTS: [u16; 2] = [1050, 1060];
 /// Error codes for a row that is too large, fails a view's check option, or has a geometry with the
 /// wrong SRID.
-const OF_ROW: [u16; 3] = [1118, 1369, 3643];
+const ROW_ERRORS: [u16; 3] = [1118, 1369, 3643];
 
 /// A connection to MySQL or MariaDB.
 pub struct MySql {
@@ -24,8 +24,9 @@ impl Dialect for MySql {
     const QUOTE: char = '`';
 
     async fn open(server: &Server) -> Result<MySql, ConnectError> {
-        let place = format!("cannot connect to database {} on {}", server.database, server.host);
-        let connection = Connection::open_in_default_zone(server).await.map_err(failed(&place))?;
+        let context = format!("cannot connect to database {} on {}", server.database, server.host);
+        let connection =
+            Connection::open_in_default_zone(server).await.map_err(failed(&context))?;
         Ok(MySql { connection, has_rows: false })
     }
 
@@ -40,11 +41,11 @@ impl Dialect for MySql {
 
 impl DatabaseError for MySqlError {
     fn is_of_row(&self) -> bool {
-        self.is_about_row() || OF_ROW.contains(&self.code())
+        self.is_about_row() || ROW_ERRORS.contains(&self.code())
     }
 
     fn is_made_already(&self) -> bool {
-        MADE_ALREADY.contains(&self.code())
+        ALREADY_EXISTS.contains(&self.code())
     }
 
     fn of_task(self, action: &str) -> ConnectError {

@@ -20,7 +20,7 @@ impl Reader {
     /// Returns only retriable errors. Other errors must not block the new snapshot, which is how
     /// the connector recovers from them.
     pub(super) async fn catch_up(&mut self, end: &Position) -> Result<(), ConnectError> {
-        for start in self.unfinished_copies().await? {
+        for start in self.unfinished_snapshots().await? {
             self.position = start;
             match self.read_up_to(end).await {
                 Err(error) if !error.is_retriable() => tracing::warn!(
@@ -36,22 +36,22 @@ impl Reader {
 
     /// Returns the positions of the snapshots that the offset has not passed, in order. The schema
     /// history records them before any offset does.
-    async fn unfinished_copies(&mut self) -> Result<Vec<Position>, ConnectError> {
+    async fn unfinished_snapshots(&mut self) -> Result<Vec<Position>, ConnectError> {
         // A connector without an offset starts from scratch, regardless of its schema history.
         if self.position.file.is_empty() {
             return Ok(Vec::new());
         }
         let partition = self.config.cdc.partition();
         let offset = &self.position;
-        let mut places = Vec::from_iter(offset.is_copying.then(|| offset.clone()));
+        let mut positions = Vec::from_iter(offset.is_copying.then(|| offset.clone()));
         let is_ahead = |place: &Position| place.is_copying && !offset.has_passed(place);
         self.history
             .read(|record| {
-                places.extend(recorded::place(record, &partition).filter(is_ahead));
-                places.dedup();
+                positions.extend(recorded::place(record, &partition).filter(is_ahead));
+                positions.dedup();
             })
             .await?;
-        Ok(places)
+        Ok(positions)
     }
 
     async fn read_up_to(&mut self, end: &Position) -> Result<(), ConnectError> {

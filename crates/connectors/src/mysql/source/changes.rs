@@ -305,8 +305,9 @@ impl Reader {
         // Whatever position the server reports, a reader that starts at this transaction must not
         // treat the change as already applied.
         let pos = u64::from(origin.header.next_position).max(self.position.pos + 1);
-        let place = Position { pos, is_copying: false, ..self.position.transaction_start() };
-        self.record(&changes, &place).await?;
+        let recorded_position =
+            Position { pos, is_copying: false, ..self.position.transaction_start() };
+        self.record(&changes, &recorded_position).await?;
         // `CREATE TABLE … SELECT` has its rows in the same transaction.
         let index = origin.transaction.is_open.then_some(origin.index);
         if index.is_none_or(|index| index >= self.position.event) {

@@ -203,7 +203,7 @@ impl Queries<'_> {
         self.connection.execute("START TRANSACTION READ ONLY").await.map_err(failure)?;
         let definition = match self.catalog.table(&name) {
             Some(definition) => Arc::clone(definition),
-            None => self.present_definition(&name).await?,
+            None => self.current_definition(&name).await?,
         };
         let table = Table::new((self.config, self.sources), &name, &definition, None)
             .map_err(|error| Failure::Refused(error.message))?;
@@ -240,7 +240,7 @@ impl Queries<'_> {
 
     /// Queries the definition of a table that the schema history omits or whose creation has not
     /// been streamed yet.
-    async fn present_definition(&mut self, name: &TableName) -> Result<Arc<Definition>, Failure> {
+    async fn current_definition(&mut self, name: &TableName) -> Result<Arc<Definition>, Failure> {
         let sql = server::creation(self.connection, name).await.map_err(failure)?;
         let mut catalog = Catalog::default();
         catalog.folds_case = self.catalog.folds_case;

@@ -24,7 +24,7 @@ pub struct History {
     producer: Option<Producer>,
 }
 
-fn unfit(error: impl std::fmt::Display) -> ConnectError {
+fn config_error(error: impl std::fmt::Display) -> ConnectError {
     ConnectError::config(format!("invalid schema history settings: {error}"))
 }
 
@@ -39,8 +39,10 @@ impl History {
     /// The topic cannot be read.
     pub async fn read(&mut self, mut apply: impl FnMut(&Json)) -> Result<(), ConnectError> {
         self.create().await?;
-        let configured = ConsumerConfig::from_properties(&self.config.consumer).map_err(unfit)?;
-        let mut consumer = Consumer::new(configured.with_logged_warnings()).map_err(unfit)?;
+        let configured =
+            ConsumerConfig::from_properties(&self.config.consumer).map_err(config_error)?;
+        let mut consumer =
+            Consumer::new(configured.with_logged_warnings()).map_err(config_error)?;
         let only = [TopicPartition::new(self.config.topic.as_str(), 0)];
         let read = async {
             consumer.assign(&only).await?;
@@ -78,8 +80,8 @@ impl History {
             Some(producer) => producer,
             None => {
                 let config =
-                    ProducerConfig::from_properties(&self.config.producer).map_err(unfit)?;
-                Producer::new(config.with_logged_warnings()).map_err(unfit)?
+                    ProducerConfig::from_properties(&self.config.producer).map_err(config_error)?;
+                Producer::new(config.with_logged_warnings()).map_err(config_error)?
             }
         };
         let failed = |error: Error| self.failed("write to", &error);
@@ -101,8 +103,9 @@ impl History {
         if self.is_created {
             return Ok(());
         }
-        let configured = ClientConfig::from_properties(&self.config.producer).map_err(unfit)?;
-        let cluster = Cluster::new(configured.with_logged_warnings()).map_err(unfit)?;
+        let configured =
+            ClientConfig::from_properties(&self.config.producer).map_err(config_error)?;
+        let cluster = Cluster::new(configured.with_logged_warnings()).map_err(config_error)?;
         let kept =
             [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
         let topic = NewTopic {

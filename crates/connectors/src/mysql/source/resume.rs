@@ -68,7 +68,7 @@ impl Reader {
             ));
         }
         self.wait_for_server(queries).await?;
-        Err(self.place_lost("it lacks transactions that the connector has read"))
+        Err(self.position_lost("it lacks transactions that the connector has read"))
     }
 
     /// Waits for a replica that lags behind the offset. MariaDB itself rejects an offset that is
@@ -117,7 +117,7 @@ impl Reader {
                 let reason = format!(
                     "it lacks transaction {interrupted}, which the connector has read in part"
                 );
-                return Err(self.place_lost(&reason));
+                return Err(self.position_lost(&reason));
             }
             tracing::warn!(
                 connector = self.config.cdc.name,
@@ -142,13 +142,13 @@ impl Reader {
     /// Converts an error of the binary log connection.
     pub(super) fn interrupted(&mut self, error: MySqlError) -> ConnectError {
         if error.is_position_lost() {
-            self.place_lost(&error.to_string())
+            self.position_lost(&error.to_string())
         } else {
             error.into_connect("cannot read the binary log")
         }
     }
 
-    pub(super) fn place_lost(&mut self, reason: &str) -> ConnectError {
+    pub(super) fn position_lost(&mut self, reason: &str) -> ConnectError {
         let offset = self.position.to_json();
         let reason = format!("the server's binary log cannot be resumed from {offset}: {reason}");
         self.lost(

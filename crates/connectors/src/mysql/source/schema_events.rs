@@ -50,8 +50,8 @@ impl SchemaEvents {
         };
         let table = change.table.as_ref();
         // Do not report a table as dropped just because its definition is unknown.
-        let told = table.filter(|table| table.definition.is_some() || table.kind == "DROP");
-        let changes = Json::Array(told.map(table_change).into_iter().collect());
+        let reported = table.filter(|table| table.definition.is_some() || table.kind == "DROP");
+        let changes = Json::Array(reported.map(table_change).into_iter().collect());
         let database = Value::String(change.database.clone());
         let values = vec![
             sources.value(source, &change.database, table.map(|table| table.name.table.as_str())),

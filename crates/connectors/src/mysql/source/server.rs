@@ -113,7 +113,10 @@ fn copying(file: String, pos: &str, gtids: Option<GtidSet>) -> Result<Position, 
 
 /// Begins a consistent snapshot transaction and returns the binlog position from which to stream.
 /// On MySQL, the position is exact if the tables are locked, and slightly early otherwise.
-pub async fn begin_copy(queries: &mut Connection, facts: &Facts) -> Result<Position, MySqlError> {
+pub async fn begin_snapshot(
+    queries: &mut Connection,
+    facts: &Facts,
+) -> Result<Position, MySqlError> {
     const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
     queries.execute("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
     if facts.is_mariadb {

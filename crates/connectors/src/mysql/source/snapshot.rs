@@ -15,7 +15,7 @@ use super::position::{self, Position};
 use super::reader::Reader;
 use super::server;
 use crate::cdc::attempts::now_ns;
-use crate::cdc::envelope::{Operation, copy_marker};
+use crate::cdc::envelope::{Operation, snapshot_marker};
 use crate::mysql::client::{Connection, MySqlError, failed, quoted_name};
 
 /// Error codes for missing privileges.
@@ -32,18 +32,19 @@ struct Waiting {
 impl Reader {
     /// Reads the definitions of all tables and, unless the mode says otherwise, their rows.
     pub(super) async fn snapshot(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
-        let unbegun = || failed("cannot begin a consistent snapshot");
+        let begin_failed = || failed("cannot begin a consistent snapshot");
         // Lock on a separate connection, because starting a transaction releases the connection's
         // table locks.
         let mut locks = self.lock(queries).await?;
-        let mut position = server::begin_copy(queries, &self.facts).await.map_err(unbegun())?;
+        let mut position =
+            server::begin_snapshot(queries, &self.facts).await.map_err(begin_failed())?;
         let (tables, statements) = self.definitions(queries).await?;
         self.hold_definitions(queries, &tables).await?;
         if let Some(locks) = locks.take_if(|_| self.config.locking == Locking::Minimal) {
             locks.close().await;
         }
         if self.facts.is_mariadb {
-            position.gtids = server::gtids_at(queries, &position).await.map_err(unbegun())?;
+            position.gtids = server::gtids_at(queries, &position).await.map_err(begin_failed())?;
         }
         if self.config.snapshot_mode != SnapshotMode::InitialOnly {
             self.catch_up(&position).await?;
@@ -103,8 +104,8 @@ impl Reader {
         }
         let action = "cannot lock the tables (snapshot.locking.mode=none disables locking)";
         let mut locks = self.connect().await?;
-        let patience = self.config.cdc.lock_patience.as_secs().max(1);
-        let sql = format!("SET SESSION lock_wait_timeout = {patience}");
+        let timeout_secs = self.config.cdc.lock_timeout.as_secs().max(1);
+        let sql = format!("SET SESSION lock_wait_timeout = {timeout_secs}");
         locks.execute(&sql).await.map_err(failed(action))?;
         match locks.execute("FLUSH TABLES WITH READ LOCK").await {
             Err(error) if DENIED.contains(&error.code()) => {}
@@ -136,7 +137,7 @@ impl Reader {
             return Ok(());
         }
         // These locks queue up after a schema change, which may itself wait for the connector's table locks.
-        let timeout = self.config.cdc.lock_patience.as_secs().max(1);
+        let timeout = self.config.cdc.lock_timeout.as_secs().max(1);
         let set_timeout = format!("SET SESSION lock_wait_timeout = {timeout}");
         queries.execute(&set_timeout).await.map_err(failed("cannot lock the tables"))?;
         for name in tables.iter().filter(|name| self.is_copied(name)) {
@@ -148,7 +149,7 @@ impl Reader {
 
     /// Returns false for a table that `snapshot.include.collection.list` excludes.
     fn is_copied(&self, name: &TableName) -> bool {
-        let included = &self.config.cdc.first_copy;
+        let included = &self.config.cdc.snapshot_tables;
         included.is_empty() || included.has(&name.to_string())
     }
 
@@ -158,9 +159,9 @@ impl Reader {
         &self,
         queries: &mut Connection,
     ) -> Result<(Vec<TableName>, Vec<(String, String)>), ConnectError> {
-        let unlisted = || failed("cannot list the tables");
-        let databases = server::databases(queries).await.map_err(unlisted())?;
-        let mut tables = server::tables(queries).await.map_err(unlisted())?;
+        let list_failed = || failed("cannot list the tables");
+        let databases = server::databases(queries).await.map_err(list_failed())?;
+        let mut tables = server::tables(queries).await.map_err(list_failed())?;
         let idle =
             self.config.cdc.filter.idle(tables.iter().map(|name| (&*name.database, &*name.table)));
         if !idle.is_empty() {
@@ -279,7 +280,7 @@ impl Reader {
     fn add_copied(&mut self, waiting: Waiting, is_last: (bool, bool), place: (&str, Source<'_>)) {
         let Waiting { table, row, is_first } = waiting;
         let (head, source) = place;
-        let source = Source { snapshot: copy_marker(is_first, is_last), ..source };
+        let source = Source { snapshot: snapshot_marker(is_first, is_last), ..source };
         let source = self.sources.of_table(&source, &table);
         let event = table.events.event(Operation::Read, None, Some(row), source, now_ns());
         self.add(event, position::short(head, 0, 0));

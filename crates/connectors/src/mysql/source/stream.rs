@@ -132,7 +132,7 @@ impl Reader {
                 self.skip_unreadable(ConnectError::connect(reason))?
             }
             Body::Incident(text) => {
-                return Err(self.place_lost(&format!(
+                return Err(self.position_lost(&format!(
                     "it contains an incident event, so some changes were not logged ({text})"
                 )));
             }

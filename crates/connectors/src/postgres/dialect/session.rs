@@ -21,9 +21,9 @@ impl Dialect for Postgres {
     const QUOTE: char = '"';
 
     async fn open(server: &Server) -> Result<Postgres, ConnectError> {
-        let place = format!("cannot connect to database {} on {}", server.database, server.host);
+        let context = format!("cannot connect to database {} on {}", server.database, server.host);
         let connection =
-            Connection::open(server, Purpose::UserQueries).await.map_err(failed(&place))?;
+            Connection::open(server, Purpose::UserQueries).await.map_err(failed(&context))?;
         Ok(Postgres { connection, types: PgTypes::new() })
     }
 

@@ -101,24 +101,25 @@ impl SinkDialect for Postgres {
 
 /// Builds the statement that is executed for each row of a run.
 fn statement(quotes: Quotes, run: &Run) -> String {
-    let places: Vec<String> = (1..=run.columns.len()).map(|index| format!("${index}")).collect();
-    let places: Vec<&str> = places.iter().map(String::as_str).collect();
+    let placeholders: Vec<String> =
+        (1..=run.columns.len()).map(|index| format!("${index}")).collect();
+    let placeholders: Vec<&str> = placeholders.iter().map(String::as_str).collect();
     let insert = statements::insert(quotes, run);
     match run.action {
-        Action::Insert => format!("{insert} VALUES ({})", places.join(",")),
+        Action::Insert => format!("{insert} VALUES ({})", placeholders.join(",")),
         Action::Upsert => {
-            format!("{insert} VALUES ({}) {}", places.join(","), conflict(quotes, run))
+            format!("{insert} VALUES ({}) {}", placeholders.join(","), conflict(quotes, run))
         }
-        Action::Update => statements::update(quotes, run, &places),
-        Action::Delete => statements::delete(quotes, run, &places),
+        Action::Update => statements::update(quotes, run, &placeholders),
+        Action::Delete => statements::delete(quotes, run, &placeholders),
         Action::Change => {
-            let values = places
+            let values = placeholders
                 .iter()
                 .zip(run.columns.iter())
-                .map(|(place, column)| format!("CAST({place} AS {})", column.kind));
+                .map(|(placeholder, column)| format!("CAST({placeholder} AS {})", column.kind));
             format!(
                 "WITH changed AS ({} RETURNING 1) {insert} SELECT {} WHERE NOT EXISTS (SELECT FROM changed) {}",
-                statements::update(quotes, run, &places),
+                statements::update(quotes, run, &placeholders),
                 values.collect::<Vec<_>>().join(","),
                 conflict(quotes, run)
             )

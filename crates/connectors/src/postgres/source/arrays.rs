@@ -8,10 +8,10 @@ pub fn parse(text: &str, separator: char) -> Option<Vec<Option<String>>> {
     let mut rest = text.strip_prefix('{')?.strip_suffix('}')?;
     let mut items = Vec::new();
     while !rest.is_empty() {
-        let (item, behind) = match rest.as_bytes()[0] {
+        let (item, remainder) = match rest.as_bytes()[0] {
             b'"' => {
-                let (item, behind) = quoted_text(rest)?;
-                (Some(item), behind)
+                let (item, remainder) = quoted_text(rest)?;
+                (Some(item), remainder)
             }
             b'{' => {
                 let end = end_of_inner(rest)?;
@@ -24,9 +24,9 @@ pub fn parse(text: &str, separator: char) -> Option<Vec<Option<String>>> {
             }
         };
         items.push(item);
-        rest = match behind {
+        rest = match remainder {
             "" => "",
-            _ => behind.strip_prefix(separator)?,
+            _ => remainder.strip_prefix(separator)?,
         };
     }
     Some(items)

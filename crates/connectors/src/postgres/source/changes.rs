@@ -346,7 +346,7 @@ impl Reader {
     /// Returns false if `snapshot.include.collection.list` excludes the table, so that a snapshot
     /// has none of its rows.
     fn is_in_copy(&self, table: Option<&Streamed>) -> bool {
-        let only = &self.config.cdc.first_copy;
+        let only = &self.config.cdc.snapshot_tables;
         only.is_empty()
             || table.is_none_or(|table| {
                 let (schema, name) = &table.full_name;

@@ -16,7 +16,7 @@ use crate::postgres::error::PgError;
 const TRANSACTIONS_MAX: usize = 1024;
 /// Maximum time to wait for visibility. The standby that a commit is waiting for may be this
 /// connector.
-const PATIENCE: Duration = Duration::from_secs(20);
+const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// The most recently streamed transactions.
@@ -53,7 +53,7 @@ impl Commits {
 
     /// Waits until the recorded transactions are visible to queries, at most once per transaction.
     pub async fn until_visible(&mut self, queries: &mut Connection) -> Result<(), PgError> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + VISIBILITY_TIMEOUT;
         while !self.is_awaited
             && !self.are_visible(&catalog::value(queries, "SELECT txid_current_snapshot()").await?)
         {

@@ -55,7 +55,7 @@ pub struct SourceConfig {
     pub placeholder: String,
     /// `publish.via.partition.root`; if `None`, it is derived from the filters.
     pub is_by_root: Option<bool>,
-    pub checks_place: bool,
+    pub checks_position: bool,
     /// Whether the connector confirms processed LSNs to the server.
     pub confirms: bool,
     pub slot_fails_over: bool,
@@ -64,7 +64,7 @@ pub struct SourceConfig {
     /// Table name patterns and the replica identity to set, in SQL.
     pub identities: Vec<(Names, String)>,
     /// Time after which another client of the slot is no longer assumed to be a stale connection.
-    pub slot_patience: Duration,
+    pub slot_busy_timeout: Duration,
     pub status_interval: Duration,
 }
 
@@ -114,7 +114,7 @@ impl SourceConfig {
             modes: modes(&settings),
             placeholder: marks::placeholder(&settings.string("unavailable.value.placeholder"))?,
             is_by_root: properties.contains_key(BY_ROOT).then(|| settings.flag(BY_ROOT)),
-            checks_place: settings.flag("log.position.check.enable")
+            checks_position: settings.flag("log.position.check.enable")
                 && !["trust_slot", "trust_greater_lsn"]
                     .contains(&settings.string("offset.mismatch.strategy").as_str()),
             confirms: settings.flag("flush.lsn.source")
@@ -122,7 +122,7 @@ impl SourceConfig {
             slot_fails_over: settings.flag("slot.failover"),
             stream_options: pairs(&settings, "slot.stream.params", ';', '=')?,
             identities: identities(&settings)?,
-            slot_patience: Duration::from_millis(
+            slot_busy_timeout: Duration::from_millis(
                 number("slot.max.retries").saturating_mul(number("slot.retry.delay.ms")),
             ),
             status_interval: millis("status.update.interval.ms"),

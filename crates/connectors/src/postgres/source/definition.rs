@@ -29,21 +29,22 @@ pub fn then(relation: Relation, now: &TableDefinition) -> TableDefinition {
 /// Returns the key columns at the time of the change. A partial key would merge distinct rows.
 fn key_then(relation: &Relation, now: &TableDefinition) -> Vec<String> {
     let is_there = |name: &String| relation.columns.iter().any(|column| column.name == *name);
-    let told: Vec<String> = relation
+    let flagged: Vec<String> = relation
         .columns
         .iter()
         .filter(|column| column.is_key)
         .map(|column| column.name.clone())
         .collect();
-    let is_same = told.len() == now.key.len() && told.iter().all(|name| now.key.contains(name));
+    let is_same =
+        flagged.len() == now.key.len() && flagged.iter().all(|name| now.key.contains(name));
     match relation.identity {
         // The primary key, in the order of the table's columns.
-        Identity::Key if !told.is_empty() && !is_same => told,
+        Identity::Key if !flagged.is_empty() && !is_same => flagged,
         _ if !now.key.is_empty() && now.key.iter().all(is_there) => now.key.clone(),
         // With REPLICA IDENTITY FULL all columns are flagged, but this table has no key.
         Identity::Row if now.key.is_empty() && !now.columns.is_empty() => Vec::new(),
-        Identity::Row => renamed_key(relation, now).unwrap_or(told),
-        _ => told,
+        Identity::Row => renamed_key(relation, now).unwrap_or(flagged),
+        _ => flagged,
     }
 }
 
@@ -54,8 +55,8 @@ fn renamed_key(relation: &Relation, now: &TableDefinition) -> Option<Vec<String>
         return None;
     }
     let former = |name: &String| {
-        let place = now.columns.iter().position(|column| column.name == *name)?;
-        Some(relation.columns[place].name.clone())
+        let index = now.columns.iter().position(|column| column.name == *name)?;
+        Some(relation.columns[index].name.clone())
     };
     now.key.iter().map(former).collect()
 }

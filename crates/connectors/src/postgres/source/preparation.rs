@@ -233,8 +233,8 @@ impl Reader {
             let now = catalog::value(queries, "SELECT clock_timestamp()").await;
             self.busy = Some(Busy { since: Instant::now(), at: now.map_err(unread())? });
         }
-        let patience = self.config.slot_patience;
-        if let Some(busy) = self.busy.as_ref().filter(|busy| busy.since.elapsed() >= patience) {
+        let timeout = self.config.slot_busy_timeout;
+        if let Some(busy) = self.busy.as_ref().filter(|busy| busy.since.elapsed() >= timeout) {
             let reader = catalog::reader(queries, &pid, &busy.at).await.map_err(unread())?;
             if let Some(reader) = reader {
                 return Err(ConnectError::connect(format!(
@@ -311,6 +311,6 @@ impl Reader {
     fn gap(&self, slot: &Slot) -> Option<Lsn> {
         let position = self.position.as_ref().filter(|position| position.slot.is_some())?;
         let place = position.start();
-        (self.config.checks_place && slot.confirmed > place).then_some(place)
+        (self.config.checks_position && slot.confirmed > place).then_some(place)
     }
 }

@@ -100,9 +100,9 @@ impl Reader {
     /// Opens a connection for queries.
     pub(super) async fn connect(&self) -> Result<Connection, ConnectError> {
         let server = &self.config.server;
-        let place = format!("cannot connect to database {} on {}", server.database, server.host);
+        let context = format!("cannot connect to database {} on {}", server.database, server.host);
         let mut queries =
-            Connection::open(server, Purpose::Queries).await.map_err(failed(&place))?;
+            Connection::open(server, Purpose::Queries).await.map_err(failed(&context))?;
         if !self.config.cdc.first_statements.is_empty() {
             let action = "cannot run database.initial.statements";
             queries.query(&self.config.cdc.first_statements).await.map_err(failed(action))?;

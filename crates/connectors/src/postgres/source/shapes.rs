@@ -15,7 +15,7 @@ const POSTGIS: [&str; 2] = ["geometry", "geography"];
 /// An empty collection, as PostGIS writes it.
 pub const NOTHING: &str = "010700000000000000";
 /// Flag in the geometry type indicating that an SRID follows.
-const HAS_SYSTEM: u32 = 0x2000_0000;
+const HAS_SRID: u32 = 0x2000_0000;
 
 /// WKB byte order marker for little-endian.
 const ORDER: u8 = 1;
@@ -89,7 +89,7 @@ fn of_postgis(schema: &Arc<Schema>, text: &str) -> Option<Value> {
             _ => u32::from_le_bytes(bytes),
         })
     };
-    let system = match part(1)? & HAS_SYSTEM {
+    let system = match part(1)? & HAS_SRID {
         0 => Value::Null,
         _ => Value::Int32(part(5)?.cast_signed()),
     };

@@ -15,7 +15,7 @@ use super::preparation::in_sql;
 use super::reader::Reader;
 use super::timeline;
 use crate::cdc::attempts::now_ns;
-use crate::cdc::envelope::{Operation, copy_marker};
+use crate::cdc::envelope::{Operation, snapshot_marker};
 use crate::postgres::connection::{Connection, Purpose, Row};
 use crate::postgres::error::{PgError, failed};
 
@@ -74,12 +74,11 @@ impl Reader {
             } else {
                 (self.config.slot.clone(), "")
             };
-            let options = match self.config.slot_fails_over && !has_slot {
-                true if fails_over(queries).await.map_err(failed(action))? => {
-                    "(SNAPSHOT 'export', FAILOVER)"
-                }
-                _ => "EXPORT_SNAPSHOT",
-            };
+            let needs_failover = self.config.slot_fails_over
+                && !has_slot
+                && fails_over(queries).await.map_err(failed(action))?;
+            let options =
+                if needs_failover { "(SNAPSHOT 'export', FAILOVER)" } else { "EXPORT_SNAPSHOT" };
             let create = format!(
                 "CREATE_REPLICATION_SLOT {}{kind} LOGICAL pgoutput {options}",
                 identifier(&slot)
@@ -141,7 +140,7 @@ impl Reader {
         );
         let begun = Instant::now();
         while let Err(error) = queries.query(&sql).await {
-            if error.code() != LOCKED || begun.elapsed() > self.config.cdc.lock_patience {
+            if error.code() != LOCKED || begun.elapsed() > self.config.cdc.lock_timeout {
                 return Err(failed(action)(error));
             }
             queries.query("ROLLBACK TO locks").await.map_err(failed(action))?;
@@ -213,7 +212,9 @@ impl Reader {
         let mut waiting: Option<Waiting> = None;
         for listed in std::mem::take(&mut self.tables) {
             let full = listed.full_name();
-            if !self.config.cdc.first_copy.is_empty() && !self.config.cdc.first_copy.has(&full) {
+            if !self.config.cdc.snapshot_tables.is_empty()
+                && !self.config.cdc.snapshot_tables.has(&full)
+            {
                 continue;
             }
             let action = format!("cannot read table {full}");
@@ -276,7 +277,7 @@ impl Reader {
         position: &Position,
     ) -> Result<(), ConnectError> {
         let is_first = (waiting.is_first, waiting.is_first && waiting.table == 0);
-        let marker = copy_marker(is_first, (is_last_of_table, is_last));
+        let marker = snapshot_marker(is_first, (is_last_of_table, is_last));
         let (table, names) = &tables[waiting.table];
         let cells: Vec<Cell> =
             waiting.row.into_iter().map(|text| text.map_or(Cell::Null, Cell::Text)).collect();

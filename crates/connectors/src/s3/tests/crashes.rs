@@ -38,7 +38,7 @@ async fn run(seed: u64) {
             _ => record(id, 1 + dice.below(2) as i32, ["a", "a", "b"][dice.below(3) as usize]),
         })
         .collect();
-    store.set_faults(Faults { lost_request: 25, lost_answer: 25, ..Faults::default() });
+    store.set_faults(Faults { lost_request: 25, lost_response: 25, ..Faults::default() });
     let mut committed = 0;
     let mut batch_length = 0;
     let mut refused = BTreeSet::new();

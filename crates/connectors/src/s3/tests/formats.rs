@@ -5,7 +5,7 @@ use super::*;
 const STEM: &str = "topics/t/partition=0/t+0+0000000000";
 
 #[tokio::test]
-async fn keys_and_headers_lie_beside_values_and_tombstones_apart() {
+async fn keys_and_headers_are_stored_with_values_and_tombstones_separately() {
     let formats = format!("keys.format.class={JSON} headers.format.class={JSON}");
     let mut sink = Sink::new(&format!(
         "store.kafka.keys=true store.kafka.headers=true behavior.on.null.values=write {formats}"

@@ -82,7 +82,7 @@ async fn older_versions_are_written_under_the_schema_of_the_open_file() {
 }
 
 #[tokio::test]
-async fn files_end_before_they_fill_the_memory_or_pass_their_number() {
+async fn files_rotate_at_the_memory_and_open_file_limits() {
     for bound in ["s3.buffer.memory=100000", "partitioner.max.open.files=12"] {
         let mut sink = Sink::new(&format!(
             "{PARTITIONER}.FieldPartitioner partition.field.name=id flush.size=1000 {bound}"

@@ -18,7 +18,7 @@ use ottla_java::order::sort_as_hash_map;
 
 use super::declared::{Commit, Declared, TYPES};
 use crate::interrupt::Interrupt;
-use crate::verifiable_consumer::reading::{shut_down, tell_record};
+use crate::verifiable_consumer::reading::{report_record, shut_down};
 use crate::verifiable_events::{event, fields};
 
 const LOGGER: &str = "org.apache.kafka.tools.VerifiableShareConsumer";
@@ -66,7 +66,7 @@ pub(super) async fn read_records(
             0
         }
     };
-    shut_down(code, interrupt.or_at_once(reading.consumer.close(CLOSE))).await
+    shut_down(code, interrupt.unless_interrupted(reading.consumer.close(CLOSE))).await
 }
 
 impl Reading {
@@ -86,7 +86,7 @@ impl Reading {
                 counter.fetch_add(commit.offsets.len() as u64, Ordering::Relaxed);
             }
             // If the output is closed, the next event detects it.
-            let _ = tell_acknowledged(commit, counts_types);
+            let _ = report_acknowledged(commit, counts_types);
         });
         let wanted = self.declared.message_count;
         while wanted.is_none_or(|most| acknowledged.load(Ordering::Relaxed) < most) {
@@ -94,7 +94,7 @@ impl Reading {
             if records.is_empty() {
                 continue;
             }
-            tell_consumed(&records, self.declared.is_verbose).map_err(End::Unheard)?;
+            report_consumed(&records, self.declared.is_verbose).map_err(End::Unheard)?;
             self.decide(&records).map_err(End::Failed)?;
             self.commit().await;
         }
@@ -108,11 +108,11 @@ impl Reading {
         for record in records.iter().filter(|_| !pattern.is_empty()) {
             let key = (record.topic_partition(), record.offset);
             let first = (record.offset.unsigned_abs() % pattern.len() as u64) as usize;
-            let place = self.renewed.remove(&key).unwrap_or(first);
-            if pattern[place] == AcknowledgeType::Renew {
-                self.renewed.insert(key, (place + 1) % pattern.len());
+            let pattern_index = self.renewed.remove(&key).unwrap_or(first);
+            if pattern[pattern_index] == AcknowledgeType::Renew {
+                self.renewed.insert(key, (pattern_index + 1) % pattern.len());
             }
-            self.consumer.acknowledge(record, pattern[place])?;
+            self.consumer.acknowledge(record, pattern[pattern_index])?;
         }
         Ok(())
     }
@@ -140,12 +140,12 @@ async fn set_offset_reset(admin: &Admin, group: String, reset: &str) -> Result<(
     altered.into_iter().try_for_each(|(_, outcome)| Ok(outcome?))
 }
 
-fn tell_consumed(records: &[ShareRecord], is_verbose: bool) -> Result<(), Stop> {
+fn report_consumed(records: &[ShareRecord], is_verbose: bool) -> Result<(), Stop> {
     let mut by_partition: BTreeMap<TopicPartition, Vec<i64>> = BTreeMap::new();
     for record in records {
         by_partition.entry(record.topic_partition()).or_default().push(record.offset);
         if is_verbose {
-            tell_record(record)?;
+            report_record(record)?;
         }
     }
     let shown: Vec<String> =
@@ -155,7 +155,7 @@ fn tell_consumed(records: &[ShareRecord], is_verbose: bool) -> Result<(), Stop> 
     event("records_consumed", &format!(",\"count\":{count},\"partitions\":[{shown}]"))
 }
 
-fn tell_acknowledged(commit: AcknowledgementCommit, counts_types: bool) -> Result<(), Stop> {
+fn report_acknowledged(commit: AcknowledgementCommit, counts_types: bool) -> Result<(), Stop> {
     let (offsets, kinds): (Vec<i64>, Vec<AcknowledgeType>) = commit.offsets.into_iter().unzip();
     let outcome = match commit.result {
         Ok(()) if counts_types => format!("true,\"ackTypeCounts\":{}", type_counts(&kinds)),

@@ -6,9 +6,9 @@ use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, ConfigResource, ConfigResourceKind, LogDirDescription};
 use ottla_cluster_view::figures::{bytes, count, counted};
 use ottla_cluster_view::moves::{self, Broker, BrokerState, CORDONED, Partition, Placement};
-use ottla_cluster_view::patience::{PATIENCE, within};
 use ottla_cluster_view::rights::Rights;
 use ottla_cluster_view::text::visible;
+use ottla_cluster_view::timeouts::{WAIT_TIMEOUT, within};
 use tokio::time::timeout;
 
 use super::{ids, plans, state};
@@ -120,7 +120,7 @@ async fn keys(visit: &Visit, id: i32, rights: Rights) -> Result<Markup, Refusal>
     let resource = resource(visit, id);
     let entries = settings::show(visit, &resource, rights.offers(AclOperation::AlterConfigs));
     let silent = |_| Refusal::mistake(format!("Broker {id} does not answer."));
-    let entries = timeout(PATIENCE, entries).await.map_err(silent)??;
+    let entries = timeout(WAIT_TIMEOUT, entries).await.map_err(silent)??;
     Ok(html! {
         @if resource.kind == ConfigResourceKind::BrokerLogger {
             p.soft { "Levels are TRACE, DEBUG, INFO, WARN, ERROR and FATAL. Changes last until the \

@@ -8,9 +8,9 @@ use ottla_client::Error;
 use ottla_client::admin::{AclOperation, QuorumInfo};
 use ottla_cluster_view::figures::{bytes, count, counted};
 use ottla_cluster_view::moves::{Broker, BrokerState, Placement, throttle};
-use ottla_cluster_view::patience::{for_controllers, within};
 use ottla_cluster_view::rights::Rights;
 use ottla_cluster_view::text::visible;
+use ottla_cluster_view::timeouts::{for_controllers, within};
 
 use super::{quorum, state, under_way};
 use crate::parts::table::table;

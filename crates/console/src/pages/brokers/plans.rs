@@ -11,10 +11,10 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::figures::{bytes, counted};
 use ottla_cluster_view::moves::{
-    self, Broker, BrokerState, Obstacle, Placement, Plan, some_of, throttle,
+    self, Broker, BrokerState, Placement, Plan, ReassignmentError, some_of, throttle,
 };
-use ottla_cluster_view::patience::within;
 use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::timeouts::within;
 
 use super::{ids, under_way};
 use crate::parts::layout::later;
@@ -142,8 +142,11 @@ async fn topic_preview(visit: &Visit, topic: &str, rights: Rights) -> Result<Mar
 async fn plan_drain(visit: &Visit, id: i32) -> Result<(Placement, Plan), Refusal> {
     let placement = Placement::read(visit.admin()).await?;
     let hidden = placement.hidden_topics(visit.admin(), id).await?;
-    let plan =
-        if hidden.is_empty() { Plan::drain(&placement, id) } else { Err(Obstacle::Hidden(hidden)) };
+    let plan = if hidden.is_empty() {
+        Plan::drain(&placement, id)
+    } else {
+        Err(ReassignmentError::Hidden(hidden))
+    };
     Ok((placement, plan?))
 }
 
@@ -275,8 +278,8 @@ fn numbers(text: &str, label: &str) -> Result<BTreeSet<i32>, Refusal> {
     Ok(numbers)
 }
 
-impl From<Obstacle> for Refusal {
-    fn from(obstacle: Obstacle) -> Self {
+impl From<ReassignmentError> for Refusal {
+    fn from(obstacle: ReassignmentError) -> Self {
         let hint = obstacle.hint().replace('`', "");
         Self::mistake(format!("Cannot move replicas: {obstacle}."))
             .hint(format!("Next step: {hint}."))

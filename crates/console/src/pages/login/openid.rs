@@ -19,7 +19,7 @@ use crate::provider::{Attempt, Provider, ProviderError};
 use crate::refusal::Refusal;
 use crate::server::Console;
 use crate::sessions::bearer::{self, Renewal};
-use crate::sessions::{Begun, Session, random_id};
+use crate::sessions::{Session, StartedLogin, random_id};
 use crate::visit::{Answer, Asked};
 
 pub(super) const BEGIN: [&str; 2] = ["login", "openid"];
@@ -55,7 +55,7 @@ pub(super) async fn begin(
     let attempt = Attempt { endpoints, state: random_id(), verifier: random_id(), redirect_uri };
     let response = Redirect::to(&provider.login_page(&attempt)).into_response();
     let next = Some(asked.text("next")).filter(|next| next.len() <= ADDRESS_BYTES_MAX);
-    console.pending.lock().add(Begun {
+    console.pending.lock().add(StartedLogin {
         state: attempt.state.clone(),
         browser_id: asked.browser_id.clone(),
         peer: asked.peer,
@@ -73,7 +73,7 @@ pub(crate) fn callback(to: &Addresses, asked: &Asked) -> Response {
         .into_iter()
         .filter(|name| !asked.text(name).is_empty());
     let finish = given.fold(to.page(&FINISH), |finish, name| finish.with(name, asked.text(name)));
-    layout::leading_on(to, "Logging in", &finish)
+    layout::redirect_page(to, "Logging in", &finish)
 }
 
 /// Completes a login that this browser started, by creating a session or showing an error.

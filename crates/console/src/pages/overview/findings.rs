@@ -18,7 +18,7 @@ pub(super) fn findings(visit: &Visit, health: &Health) -> Markup {
         health.by_rule().partition(|same| same[0].urgency < Urgency::Look);
     let looked = html! { span.soft { " · checked " (time(health.facts.now_ms)) } };
     html! {
-        @if health.needs_person() { h2 { "Needs attention" (looked) } }
+        @if health.needs_attention() { h2 { "Needs attention" (looked) } }
         @else { p.verdict { b.good[health.facts.gaps.is_empty()] { (health.verdict()) } (looked) } }
         @if !urgent.is_empty() || !health.facts.gaps.is_empty() {
             ul.findings {

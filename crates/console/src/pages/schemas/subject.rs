@@ -4,11 +4,11 @@ use futures_util::future::{join, try_join};
 use maud::{Markup, html};
 use ottla_client::cluster::Topics;
 use ottla_cluster_view::figures::{count, counted};
-use ottla_cluster_view::patience::within;
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::registry::difference::{self, Line};
 use ottla_cluster_view::services::registry::{self, LEVELS, Level, Version, naming};
 use ottla_cluster_view::text::{visible, visible_lines};
+use ottla_cluster_view::timeouts::within;
 use ottla_http_client::Method;
 
 use super::{SUBJECT, registration};

@@ -8,10 +8,12 @@ use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::{ConsumerRecord, Error};
 use ottla_cluster_view::figures::{count, counted, duration};
-use ottla_cluster_view::flow::{DerivedRecords, Evidence, Fate, Flow, Neighbour, NeighbourKind};
-use ottla_cluster_view::patience::within;
+use ottla_cluster_view::flow::{
+    DerivedRecords, Evidence, Flow, Neighbor, NeighborKind, RecordStatus,
+};
 use ottla_cluster_view::services::sql::{self, PassedOver};
 use ottla_cluster_view::text::visible;
+use ottla_cluster_view::timeouts::within;
 use ottla_cluster_view::topics::led_partitions;
 
 use super::Topic;
@@ -21,7 +23,7 @@ use crate::parts::values::{exact_time, link, time};
 use crate::visit::{Answer, Visit};
 
 /// Maximum number of writers or readers listed, and of producers listed.
-const NEIGHBOURS_MAX: usize = 100;
+const NEIGHBORS_MAX: usize = 100;
 const PRODUCERS_MAX: usize = 5;
 
 pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
@@ -48,10 +50,14 @@ pub(super) async fn way(visit: &Visit, topic: &Topic, record: &ConsumerRecord) -
         .iter()
         .map(|one| (one, one.fate(&partition, record.offset, &passed)))
         .collect();
-    steps.sort_by_key(|(_, fate)| !matches!(fate, Fate::Failed { .. } | Fate::PassedOver { .. }));
+    steps.sort_by_key(|(_, fate)| {
+        !matches!(fate, RecordStatus::Failed { .. } | RecordStatus::PassedOver { .. })
+    });
     if !visit.config().masks.of(&topic.name).is_empty() {
         for (_, fate) in &mut steps {
-            if let Fate::Failed { cause: reason, .. } | Fate::PassedOver { reason } = fate {
+            if let RecordStatus::Failed { cause: reason, .. }
+            | RecordStatus::PassedOver { reason } = fate
+            {
                 "the reason is hidden because it may quote masked fields".clone_into(reason);
             }
         }
@@ -60,7 +66,7 @@ pub(super) async fn way(visit: &Visit, topic: &Topic, record: &ConsumerRecord) -
     html! {
         ol.way {
             li { "Written" @if timestamp_ms >= 0 { small { "with timestamp " (exact_time(timestamp_ms)) } } }
-            @for (reader, fate) in steps.iter().take(NEIGHBOURS_MAX) { (step(visit, reader, fate)) }
+            @for (reader, fate) in steps.iter().take(NEIGHBORS_MAX) { (step(visit, reader, fate)) }
         }
         @if steps.is_empty() { p.soft { "No group, query or connector that you may see reads this topic." } }
         (rest(steps.len()))
@@ -70,7 +76,7 @@ pub(super) async fn way(visit: &Visit, topic: &Topic, record: &ConsumerRecord) -
 }
 
 async fn passed_over(visit: &Visit, flow: &Flow) -> Result<Vec<PassedOver>, Error> {
-    if flow.readers.iter().all(|reader| reader.kind != NeighbourKind::Query) {
+    if flow.readers.iter().all(|reader| reader.kind != NeighborKind::Query) {
         return Ok(Vec::new());
     }
     Ok(sql::passed_over(visit.admin(), visit.client(), &flow.catalog).await?.unwrap_or_default())
@@ -107,7 +113,7 @@ async fn picture(visit: &Visit, topic: &Topic) -> Markup {
             section {
                 h2 { "Writers" }
                 ul {
-                    @for writer in flow.writers.iter().take(NEIGHBOURS_MAX) {
+                    @for writer in flow.writers.iter().take(NEIGHBORS_MAX) {
                         li {
                             (name(visit, writer)) " " (state(&writer.state))
                             @if !writer.inputs.is_empty() {
@@ -123,7 +129,7 @@ async fn picture(visit: &Visit, topic: &Topic) -> Markup {
             section {
                 h2 { "Readers" }
                 ul {
-                    @for one in flow.readers.iter().take(NEIGHBOURS_MAX) { (reader(visit, one)) }
+                    @for one in flow.readers.iter().take(NEIGHBORS_MAX) { (reader(visit, one)) }
                     @if flow.readers.is_empty() { li.soft { "No group, query or connector that you may see." } }
                 }
                 (rest(flow.readers.len()))
@@ -165,7 +171,7 @@ async fn producers(visit: &Visit, topic: &Topic) -> Markup {
     }
 }
 
-fn reader(visit: &Visit, reader: &Neighbour) -> Markup {
+fn reader(visit: &Visit, reader: &Neighbor) -> Markup {
     html! {
         li {
             (name(visit, reader)) " " (state(&reader.state))
@@ -175,30 +181,32 @@ fn reader(visit: &Visit, reader: &Neighbour) -> Markup {
     }
 }
 
-fn step(visit: &Visit, reader: &Neighbour, fate: &Fate) -> Markup {
+fn step(visit: &Visit, reader: &Neighbor, fate: &RecordStatus) -> Markup {
     let (class, told) = match fate {
-        Fate::Read { committed_at_ms } => (
+        RecordStatus::Read { committed_at_ms } => (
             "read",
             html! { "has read it" @if let Some(at_ms) = committed_at_ms { "; last commit at " (time(*at_ms)) } },
         ),
-        Fate::Waits { before: 0, .. } => {
+        RecordStatus::Waits { before: 0, .. } => {
             ("waits", html! { "it is the next record after the last commit" })
         }
-        Fate::Waits { before, in_ms } => (
+        RecordStatus::Waits { before, in_ms } => (
             "waits",
             html! {
                 (counted(*before, "record")) " before it"
                 @if let Some(in_ms) = in_ms { ", in about " (duration(*in_ms)) }
             },
         ),
-        Fate::Failed { cause, is_alone: true } => {
+        RecordStatus::Failed { cause, is_single_record: true } => {
             ("failed", html! { "failed here: " (visible(cause)) })
         }
-        Fate::Failed { cause, .. } => {
+        RecordStatus::Failed { cause, .. } => {
             ("failed", html! { "failed on a batch that contains it: " (visible(cause)) })
         }
-        Fate::PassedOver { reason } => ("failed", html! { "skipped it: " (visible(reason)) }),
-        Fate::Unknown => ("waits", html! { "has committed no offset in this partition" }),
+        RecordStatus::PassedOver { reason } => {
+            ("failed", html! { "skipped it: " (visible(reason)) })
+        }
+        RecordStatus::Unknown => ("waits", html! { "has committed no offset in this partition" }),
     };
     html! {
         li class=(class) {
@@ -208,17 +216,17 @@ fn step(visit: &Visit, reader: &Neighbour, fate: &Fate) -> Markup {
     }
 }
 
-fn name(visit: &Visit, neighbour: &Neighbour) -> Markup {
+fn name(visit: &Visit, neighbour: &Neighbor) -> Markup {
     let (kind, address) = match neighbour.kind {
-        NeighbourKind::Group => ("Group ", visit.to().group(&neighbour.name)),
-        NeighbourKind::Query => ("Query ", visit.to().query(&neighbour.name)),
-        NeighbourKind::Connector => ("Connector ", visit.to().connector(&neighbour.name)),
+        NeighborKind::Group => ("Group ", visit.to().group(&neighbour.name)),
+        NeighborKind::Query => ("Query ", visit.to().query(&neighbour.name)),
+        NeighborKind::Connector => ("Connector ", visit.to().connector(&neighbour.name)),
     };
     html! { (kind) (link(&address, &neighbour.name)) }
 }
 
 fn rest(all: usize) -> Markup {
-    html! { @if all > NEIGHBOURS_MAX { p.soft { (count(all - NEIGHBOURS_MAX)) " more are not shown." } } }
+    html! { @if all > NEIGHBORS_MAX { p.soft { (count(all - NEIGHBORS_MAX)) " more are not shown." } } }
 }
 
 fn gaps(flow: &Flow) -> Markup {

@@ -11,8 +11,8 @@ use ottla_client::cluster::{PartitionMetadata, TopicMetadata, Topics};
 use ottla_client::{ErrorCode, TopicPartition};
 use ottla_cluster_view::figures::{bytes, count, counted, first_of, rate};
 use ottla_cluster_view::partitions::{awaits_preferred_leader, outage, writers};
-use ottla_cluster_view::patience::within;
 use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::timeouts::within;
 use ottla_cluster_view::topics::{is_internal, offsets_in_time, sizes};
 use ottla_cluster_view::traffic::{Rates, rates};
 

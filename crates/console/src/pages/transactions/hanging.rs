@@ -6,8 +6,8 @@ use ottla_client::admin::AclOperation;
 use ottla_client::cluster::Topics;
 use ottla_client::{Error, TopicPartition};
 use ottla_cluster_view::figures::{count, counted};
-use ottla_cluster_view::patience::within;
 use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::timeouts::within;
 use ottla_cluster_view::topics::led_partitions;
 use ottla_cluster_view::transactions::{Part, QuietTransaction, quiet};
 

@@ -209,10 +209,10 @@ impl HeartbeatTask {
             MembershipEnd::Fenced | MembershipEnd::PollTimeout => Ok(StreamsEvent::Lost),
             MembershipEnd::Refused(error) => Err(error),
         };
-        self.tell(event);
+        self.publish_event(event);
     }
 
-    fn tell(&self, event: Result<StreamsEvent, Error>) {
+    fn publish_event(&self, event: Result<StreamsEvent, Error>) {
         *self.shared.event.lock() = Some(event);
         self.shared.has_event.notify_one();
     }
@@ -236,7 +236,7 @@ impl HeartbeatProtocol for HeartbeatTask {
         self.sender.membership.joined(metadata.member_id.clone(), response.member_epoch);
         let view = self.shared.state.lock().heartbeat_succeeded(metadata, response);
         let interval = view.heartbeat_interval;
-        self.tell(Ok(StreamsEvent::Heartbeat(Box::new(view))));
+        self.publish_event(Ok(StreamsEvent::Heartbeat(Box::new(view))));
         Ok(interval)
     }
 

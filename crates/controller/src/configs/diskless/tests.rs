@@ -5,7 +5,7 @@ use ottla_wire::messages::{
 };
 
 use super::*;
-use crate::fixture::Lab;
+use crate::fixture::TestController;
 
 const ON: (&str, &str) = (DISKLESS_ENABLE, "true");
 const OFF: (&str, &str) = (DISKLESS_ENABLE, "false");
@@ -17,7 +17,7 @@ fn refusal(code: i16, message: Option<&String>) -> String {
 }
 
 /// Creates a topic and returns the error message.
-fn create(lab: &mut Lab, name: &str, factor: i16, values: &[(&str, &str)]) -> String {
+fn create(lab: &mut TestController, name: &str, factor: i16, values: &[(&str, &str)]) -> String {
     let configs = values.iter().map(|(name, value)| CreatableTopicConfig {
         name: (*name).to_owned(),
         value: Some((*value).to_owned()),
@@ -36,7 +36,7 @@ fn create(lab: &mut Lab, name: &str, factor: i16, values: &[(&str, &str)]) -> St
 }
 
 /// Replaces the configuration of topic `t` and returns the error message.
-fn replace(lab: &mut Lab, values: &[(&str, &str)]) -> String {
+fn replace(lab: &mut TestController, values: &[(&str, &str)]) -> String {
     let configs = values.iter().map(|(name, value)| alter_configs_request::AlterableConfig {
         name: (*name).to_owned(),
         value: Some((*value).to_owned()),
@@ -55,8 +55,8 @@ fn replace(lab: &mut Lab, values: &[(&str, &str)]) -> String {
 
 #[test]
 fn keys_need_a_store_on_every_node() {
-    let mut without = Lab::with_brokers(&[1]);
-    let mut mixed = Lab::with_store(&[1], true);
+    let mut without = TestController::with_brokers(&[1]);
+    let mut mixed = TestController::with_store(&[1], true);
     assert_eq!(create(&mut mixed, "t", 1, &[ON, SNAPSHOTS]), "");
     mixed.marks.clear();
     mixed.add_brokers(&[2]);
@@ -70,7 +70,7 @@ fn keys_need_a_store_on_every_node() {
 
 #[test]
 fn keys_are_refused_where_they_would_not_work() {
-    let mut lab = Lab::with_store(&[1], true);
+    let mut lab = TestController::with_store(&[1], true);
     for name in INTERNAL_TOPICS {
         assert!(create(&mut lab, name, 1, &[ON]).contains("the brokers' own topics"));
     }
@@ -82,7 +82,7 @@ fn keys_are_refused_where_they_would_not_work() {
 
 #[test]
 fn diskless_topics_have_one_replica_unless_they_name_more() {
-    let mut lab = Lab::with_store(&[1, 2, 3], true);
+    let mut lab = TestController::with_store(&[1, 2, 3], true);
     for (name, factor, key, expected) in [("a", -1, ON, 1), ("b", 3, ON, 3), ("t", -1, OFF, 2)] {
         assert_eq!(create(&mut lab, name, factor, &[key]), "");
         assert_eq!(lab.partition(name, 1).replicas.len(), expected, "{name}");
@@ -94,7 +94,7 @@ fn diskless_topics_have_one_replica_unless_they_name_more() {
 
 #[test]
 fn switching_off_begins_leader_epochs() {
-    let mut lab = Lab::with_store(&[1, 2], true);
+    let mut lab = TestController::with_store(&[1, 2], true);
     lab.topic("t", &[&[1, 2], &[2, 1]]);
     for (epoch, values) in [(1, &[OFF][..]), (3, &[])] {
         assert_eq!(replace(&mut lab, &[ON]), "");
@@ -107,7 +107,7 @@ fn switching_off_begins_leader_epochs() {
 
 #[test]
 fn switching_off_waits_until_all_partitions_are_served() {
-    let mut lab = Lab::with_store(&[1, 2], true);
+    let mut lab = TestController::with_store(&[1, 2], true);
     lab.topic("t", &[&[1], &[2]]);
     assert_eq!(replace(&mut lab, &[ON]), "");
     lab.now += 9_000;
@@ -121,7 +121,7 @@ fn switching_off_waits_until_all_partitions_are_served() {
 
 #[test]
 fn switching_off_waits_for_a_follower_that_was_elected_cleanly() {
-    let mut lab = Lab::with_store(&[1, 2], true);
+    let mut lab = TestController::with_store(&[1, 2], true);
     lab.topic("t", &[&[1, 2]]);
     assert_eq!(replace(&mut lab, &[ON]), "");
     lab.heartbeat(1, true);

@@ -5,7 +5,7 @@ use ottla_wire::messages::MetadataRecord;
 use ottla_wire::messages::register_broker_record::BrokerFeature;
 
 use super::*;
-use crate::fixture::{Lab, broker_record};
+use crate::fixture::{TestController, broker_record};
 use crate::request::Settings;
 
 const SYSTEM: &str = "remote.log.storage.system.enable=true";
@@ -16,20 +16,20 @@ fn values(text: &str) -> Values {
     parse(&text.replace(' ', "\n")).into_iter().map(|each| (each.key, each.value)).collect()
 }
 
-fn lab(file: &str) -> Lab {
+fn lab(file: &str) -> TestController {
     let (server, _) = ServerConfig::new(parse(&file.replace(' ', "\n"))).expect("valid");
-    let mut lab = Lab::begun_with(Settings::new("cluster", 1, server));
+    let mut lab = TestController::begun_with(Settings::new("cluster", 1, server));
     lab.add_brokers(&[1]);
     lab
 }
 
-fn refusal(lab: &Lab, before: &str, after: &str) -> String {
+fn refusal(lab: &TestController, before: &str, after: &str) -> String {
     let checked = lab.controller.check_object_storage(&values(before), &values(after));
     checked.err().and_then(|refusal| refusal.message).unwrap_or_default()
 }
 
 #[test]
-fn tiered_topics_are_refused_in_kafkas_words() {
+fn invalid_tiered_topics_return_kafkas_error_messages() {
     let lab = lab(&format!("{SYSTEM} log.retention.hours=1"));
     for (set, expected) in [
         ("", ""),
@@ -64,7 +64,7 @@ fn tiered_topics_are_refused_in_kafkas_words() {
 fn tiering_ends_only_with_its_remote_segments() {
     let mut lab = lab(SYSTEM);
     lab.topic("a", &[&[1]]);
-    let is_tiered = |lab: &Lab| {
+    let is_tiered = |lab: &TestController| {
         lab.controller.image.configs.topic("a").is_some_and(|own| tiering::is_enabled(own))
     };
     for value in ["true", "false"] {

@@ -5,12 +5,12 @@ use ottla_wire::Uuid;
 use ottla_wire::messages::{BrokerHeartbeatRequest, ResponseBody, alter_partition_request};
 
 use super::*;
-use crate::fixture::Lab;
+use crate::fixture::TestController;
 use crate::partitions::tests::{alter, reassign, silence, wanted};
 
 /// Sets up brokers with object storage and the diskless topic `t`.
-fn lab_with(brokers: &[i32], replicas: &[&[i32]], has_elr: bool) -> Lab {
-    let mut lab = Lab::with_store(brokers, has_elr);
+fn lab_with(brokers: &[i32], replicas: &[&[i32]], has_elr: bool) -> TestController {
+    let mut lab = TestController::with_store(brokers, has_elr);
     lab.topic("t", replicas);
     lab.set_topic_config("t", DISKLESS_ENABLE, "true");
     lab
@@ -18,7 +18,7 @@ fn lab_with(brokers: &[i32], replicas: &[&[i32]], has_elr: bool) -> Lab {
 
 /// Requests failover for partitions of `t` in one leader epoch. Returns each new leader or error
 /// code.
-fn ask(lab: &mut Lab, indexes: &[i32], leader_epoch: i32) -> Vec<Result<i32, i16>> {
+fn ask(lab: &mut TestController, indexes: &[i32], leader_epoch: i32) -> Vec<Result<i32, i16>> {
     let partitions = indexes.iter().map(|index| Wanted {
         partition_index: *index,
         leader_epoch,
@@ -41,7 +41,7 @@ fn ask(lab: &mut Lab, indexes: &[i32], leader_epoch: i32) -> Vec<Result<i32, i16
 
 /// Fails over `t-0` and returns its new state.
 #[track_caller]
-fn given(lab: &mut Lab) -> PartitionImage {
+fn given(lab: &mut TestController) -> PartitionImage {
     let epoch = lab.partition("t", 0).leader_epoch;
     let answer = ask(lab, &[0], epoch);
     let partition = lab.partition("t", 0);
@@ -57,13 +57,13 @@ fn directory_of(broker: u64) -> Uuid {
     Uuid::from_halves(1_000, broker)
 }
 
-fn change_broker(lab: &mut Lab, id: i32, change: impl FnOnce(&mut BrokerImage)) {
+fn change_broker(lab: &mut TestController, id: i32, change: impl FnOnce(&mut BrokerImage)) {
     let broker = lab.controller.image.brokers.get_mut(&id).expect("registered");
     change(std::sync::Arc::make_mut(broker));
 }
 
 /// Broker 1 reports that the first of its two directories has failed.
-fn fail_directory(lab: &mut Lab) {
+fn fail_directory(lab: &mut TestController) {
     change_broker(lab, 1, |broker| broker.directories.push(directory_of(11)));
     let request = BrokerHeartbeatRequest {
         broker_id: 1,
@@ -75,7 +75,7 @@ fn fail_directory(lab: &mut Lab) {
 }
 
 /// Kills and restarts a broker.
-fn crash(lab: &mut Lab, broker: i32, incarnation: u64) {
+fn crash(lab: &mut TestController, broker: i32, incarnation: u64) {
     lab.now += 9_000;
     assert_eq!(lab.register(broker, incarnation, -1), 0);
     lab.heartbeat(broker, false);
@@ -83,7 +83,7 @@ fn crash(lab: &mut Lab, broker: i32, incarnation: u64) {
 
 #[test]
 fn every_loss_of_a_leader_leaves_its_claim_valid() {
-    let losses: [fn(&mut Lab); 5] = [
+    let losses: [fn(&mut TestController); 5] = [
         |lab| silence(lab, 1, &[2]),
         |lab| {
             while !lab.heartbeat(1, true).should_shut_down {
@@ -151,7 +151,7 @@ fn request_holds_only_for_the_partition_that_was_seen() {
     crash(&mut lab, 1, 2);
     silence(&mut lab, 1, &[2]);
     assert_eq!(ask(&mut lab, &[0], 1), refused(ErrorCode::FencedLeaderEpoch));
-    let mut ordinary = Lab::with_store(&[1, 2], true);
+    let mut ordinary = TestController::with_store(&[1, 2], true);
     ordinary.topic("t", &[&[1]]);
     silence(&mut ordinary, 1, &[2]);
     assert_eq!(ask(&mut ordinary, &[0], 1), refused(ErrorCode::InvalidRequest));

@@ -8,11 +8,11 @@ fn reload_restores_groups_and_offsets() {
     let (mut harness, members) = Harness::stable(3);
     harness.commit(&members[0], 1, 5);
     harness.commit(&members[1], 1, 6);
-    let (living, loaded) = harness.beside_loaded();
+    let (living, loaded) = harness.running_and_replayed();
     assert_eq!(hard_state(loaded), hard_state(living), "stable");
 
     harness.pass(SESSION_MS);
-    let (living, loaded) = harness.beside_loaded();
+    let (living, loaded) = harness.running_and_replayed();
     assert_eq!(hard_state(loaded), hard_state(living), "empty");
 }
 

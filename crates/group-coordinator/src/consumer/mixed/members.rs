@@ -86,8 +86,9 @@ impl GroupCoordinator {
         if request.generation_id != member.epoch {
             return Err(ErrorCode::IllegalGeneration);
         }
-        let is_other =
-            |said: &Option<String>, known: &str| said.as_ref().is_some_and(|said| said != known);
+        let is_other = |requested: &Option<String>, known: &str| {
+            requested.as_ref().is_some_and(|requested| requested != known)
+        };
         if is_other(&request.protocol_type, PROTOCOL_TYPE)
             || is_other(&request.protocol_name, member.classic_protocol().unwrap_or_default())
         {

@@ -38,7 +38,7 @@ impl GroupCoordinator {
         }
         self.check_upgrade(classic)?;
         let reason = "a member using the consumer protocol joined a classic group";
-        draft.causes.push(CauseKind::Upgraded.alone(reason));
+        draft.causes.push(CauseKind::Upgraded.without_member(reason));
         let generation = classic.generation();
         let mut members = Vec::new();
         for member in classic.members() {
@@ -224,7 +224,9 @@ impl Draft<'_> {
         self.forget_group();
         let mut draft = classic::Draft::new(self.config, self.now, self.wall_time, classic);
         self.causes.into_iter().for_each(|cause| draft.note(cause));
-        draft.note(CauseKind::Downgraded.alone("only members using the classic protocol remain"));
+        draft.note(
+            CauseKind::Downgraded.without_member("only members using the classic protocol remain"),
+        );
         if must_rebalance {
             draft.prepare_rebalance();
         } else {

@@ -144,7 +144,7 @@ impl Harness {
 
     /// Checks that a reload restores the hard state.
     pub(super) fn check_reload(&mut self) {
-        let (living, loaded) = self.beside_loaded();
+        let (living, loaded) = self.running_and_replayed();
         assert_eq!(hard_state(loaded), hard_state(living));
     }
 }

@@ -54,7 +54,7 @@ fn end(harness: &mut Harness, producer_id: i64, is_commit: bool) {
     let ended =
         EndedTransaction { producer, is_commit, coordinator_epoch: 0, transaction_version: 0 };
     assert_eq!(harness.call(1, Body::EndTransaction(ended)), Response::TransactionEnded);
-    let (living, loaded) = harness.beside_loaded();
+    let (living, loaded) = harness.running_and_replayed();
     assert_eq!(hard_state(loaded), hard_state(living), "a reload changes nothing");
 }
 

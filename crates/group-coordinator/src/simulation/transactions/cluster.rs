@@ -71,7 +71,7 @@ impl Cluster {
         }
         let mut coordinator = CoordinatorHarness::new(config);
         for id in (0..IDS).filter(|_| dice.one_in(4)) {
-            coordinator.wear_out(&name(id), i16::MAX - 2 - dice.below(10) as i16);
+            coordinator.create_at_epoch(&name(id), i16::MAX - 2 - dice.below(10) as i16);
         }
         let now = coordinator.now;
         let mut world = Self {
@@ -173,7 +173,7 @@ impl Cluster {
                 }
             }
             let is_idle = |each: &Producer| each.open.is_none() && each.waits_for().is_none();
-            if self.producers.iter().all(is_idle) && self.coordinator.is_stable_rounds() {
+            if self.producers.iter().all(is_idle) && self.coordinator.is_quiescent() {
                 break;
             }
         }

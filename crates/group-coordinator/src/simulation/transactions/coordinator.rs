@@ -62,7 +62,7 @@ impl CoordinatorHarness {
     }
 
     /// Creates a transactional ID whose producer is already at `producer_epoch`.
-    pub(super) fn wear_out(&mut self, id: &str, producer_epoch: i16) {
+    pub(super) fn create_at_epoch(&mut self, id: &str, producer_epoch: i16) {
         let value = TransactionLogValue {
             producer_id: self.fresh_producer_id(),
             producer_epoch,
@@ -130,7 +130,7 @@ impl CoordinatorHarness {
     }
 
     /// Returns true if no transaction is open or about to end.
-    pub(super) fn is_stable_rounds(&self) -> bool {
+    pub(super) fn is_quiescent(&self) -> bool {
         let states = self.machine().transactions_by_state();
         states
             .keys()
@@ -141,7 +141,7 @@ impl CoordinatorHarness {
     /// coordinator.
     pub(super) fn check_reload(&mut self, ids: u64) {
         let now = self.now;
-        let (living, loaded) = self.beside_loaded();
+        let (living, loaded) = self.running_and_replayed();
         assert_eq!(living.transactions_by_state(), loaded.transactions_by_state());
         let init = |id: &str, keep_prepared| {
             Body::InitProducerId(InitProducerId {

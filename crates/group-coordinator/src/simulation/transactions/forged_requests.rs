@@ -25,7 +25,7 @@ impl Cluster {
         self.forged += 1;
         let target = self.dice.below(TARGETS as u64) as usize;
         if target >= GROUPS && self.dice.one_in(4) {
-            return self.write_without_asking(claimed, target - GROUPS);
+            return self.write_unverified(claimed, target - GROUPS);
         }
         let producer = named(id, claimed);
         let partitions = partition(target);
@@ -50,7 +50,7 @@ impl Cluster {
     }
 
     /// Writes a transactional batch that was not verified with the coordinator.
-    fn write_without_asking(&mut self, producer: ProducerEpoch, index: usize) {
+    fn write_unverified(&mut self, producer: ProducerEpoch, index: usize) {
         let sent = Sent { producer, sequence: 0, is_transactional: true, message: 0 };
         let taken = self.partitions[index].append(&sent, Verification::Required(None));
         assert!(taken.is_err(), "{producer:?} writes a transaction that never ends");

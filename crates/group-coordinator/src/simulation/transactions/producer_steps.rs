@@ -26,7 +26,7 @@ impl Cluster {
     }
 
     pub(super) fn act(&mut self, index: usize, faults: bool) {
-        let Some(id) = self.producers[index].id else { return self.act_alone(index, faults) };
+        let Some(id) = self.producers[index].id else { return self.act_idempotent(index, faults) };
         let Some(producer) = self.producers[index].producer else {
             return self.init(index, id, faults);
         };
@@ -54,7 +54,7 @@ impl Cluster {
     }
 
     /// Runs one step of an idempotent, non-transactional producer.
-    fn act_alone(&mut self, index: usize, faults: bool) {
+    fn act_idempotent(&mut self, index: usize, faults: bool) {
         let Some(producer) = self.producers[index].producer else {
             let producer_id = self.coordinator.fresh_producer_id();
             return self.producers[index].begin(ProducerEpoch { producer_id, producer_epoch: 0 });

@@ -77,12 +77,12 @@ impl<'a> Sharing<'a> {
         sort_as_hash_map(&mut ordered, |member| member.id);
         let process_ids =
             computed_keys(ordered.iter().map(|member| member.process_id), ordered.len());
-        let places: BTreeMap<&str, usize> =
-            process_ids.iter().enumerate().map(|(place, id)| (*id, place)).collect();
+        let process_indexes: BTreeMap<&str, usize> =
+            process_ids.iter().enumerate().map(|(position, id)| (*id, position)).collect();
         let mut processes: Vec<Process> = process_ids.iter().map(|_| Process::default()).collect();
         let mut members = Vec::with_capacity(ordered.len());
         for (index, member) in ordered.iter().enumerate() {
-            let process = places[member.process_id];
+            let process = process_indexes[member.process_id];
             processes[process].members.push(index);
             members.push(Member { id: member.id, process, count: 0, tasks: Tasks::default() });
         }

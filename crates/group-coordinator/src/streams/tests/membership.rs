@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn active_tasks_move_only_when_they_were_given_up() {
+fn active_tasks_move_only_after_revocation() {
     let mut harness = harness();
     let mut one = Thread::new("one", "p1");
     let mut two = Thread::new("two", "p2");
@@ -41,7 +41,7 @@ fn members_that_keep_tasks_too_long_are_removed() {
 }
 
 #[test]
-fn standbys_lie_on_other_processes() {
+fn standbys_are_assigned_to_other_processes() {
     let mut harness =
         harness_with(StreamsConfig { standby_replicas: 1, ..StreamsConfig::default() });
     let mut threads =

@@ -171,7 +171,7 @@ impl Harness {
                 is_quiet &= before == (thread.epoch, thread.active.clone(), thread.standby.clone());
             }
             if is_quiet && self.describe_streams().group_state == "Stable" {
-                let (living, loaded) = self.beside_loaded();
+                let (living, loaded) = self.running_and_replayed();
                 assert_eq!(hard_state(loaded), hard_state(living));
                 return;
             }

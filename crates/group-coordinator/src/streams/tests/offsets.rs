@@ -54,6 +54,6 @@ fn offsets_of_source_topics_stay_while_there_are_members() {
     harness.pass(8 * DAY_MS);
     harness.pass(8 * DAY_MS);
     assert_eq!(harness.committed(), []);
-    let (living, _) = harness.beside_loaded();
+    let (living, _) = harness.running_and_replayed();
     assert_eq!(living.groups().count(), 0, "the group is gone with its last offset");
 }

@@ -23,15 +23,14 @@ fn names<'a>(
     subtopology: &'a Subtopology,
     group: &CopartitionGroup,
 ) -> Result<BTreeSet<&'a str>, Problem> {
-    let place = |index: &i16| usize::try_from(*index).ok();
+    let to_index = |index: &i16| usize::try_from(*index).ok();
     let sources = group
         .source_topics
         .iter()
-        .map(|index| Some(subtopology.source_topics.get(place(index)?)?.as_str()));
-    let repartitioned = group
-        .repartition_source_topics
-        .iter()
-        .map(|index| Some(subtopology.repartition_source_topics.get(place(index)?)?.name.as_str()));
+        .map(|index| Some(subtopology.source_topics.get(to_index(index)?)?.as_str()));
+    let repartitioned = group.repartition_source_topics.iter().map(|index| {
+        Some(subtopology.repartition_source_topics.get(to_index(index)?)?.name.as_str())
+    });
     let names: Option<BTreeSet<&str>> = sources.chain(repartitioned).collect();
     names.ok_or_else(|| {
         let id = &subtopology.subtopology_id;
@@ -60,12 +59,12 @@ pub(super) fn enforce(
     let others: BTreeMap<String, i32> =
         group.iter().filter(|topic| !is_repartitioned(topic)).map(count).collect();
     let partitions = if !others.is_empty() {
-        the_same(others.values(), &others)?
+        common_count(others.values(), &others)?
     } else if !fixed.is_empty() {
         // Kafka compares all repartition topics with a fixed partition count, even those outside
         // the group.
         let numbers: Vec<i32> = fixed.iter().filter_map(|topic| counts.of(topic)).collect();
-        the_same(numbers.iter(), &repartitioned)?
+        common_count(numbers.iter(), &repartitioned)?
     } else {
         repartitioned.values().copied().max().unwrap_or(0)
     };
@@ -88,7 +87,7 @@ pub(super) fn enforce(
 }
 
 /// Returns the common partition count, or an error listing `topics` if the counts differ.
-fn the_same<'a>(
+fn common_count<'a>(
     mut numbers: impl Iterator<Item = &'a i32>,
     topics: &BTreeMap<String, i32>,
 ) -> Result<i32, Problem> {

@@ -20,7 +20,7 @@ async fn an_upload_without_an_answer_is_repeated_with_the_same_records() {
     let node = broker(&world, 1);
     let _leader = take_over(&node, 0, 0).await;
     produce(&node, 0, 0, 1);
-    world.store.set_faults(Faults { lost_answer: 1, ..Faults::default() });
+    world.store.set_faults(Faults { lost_response: 1, ..Faults::default() });
     node.journal.upload().await.unwrap_err();
     world.store.set_faults(Faults::default());
     assert_eq!(acknowledged(&world, 0), 0);

@@ -11,7 +11,7 @@ use crate::node::{Kind, Node, World, partition};
 use crate::topic::pass;
 
 #[tokio::test(start_paused = true)]
-async fn a_fenced_leader_acknowledges_nothing_more_and_goes_on_with_its_other_partitions() {
+async fn fencing_stops_acknowledgments_only_for_the_fenced_partition() {
     let world = World::new(1, &[Kind::Plain; 2], 1000);
     let first = broker(&world, 1);
     let second = broker(&world, 2);

@@ -8,7 +8,7 @@ use ottla_sim::Dice;
 use tokio::task::JoinHandle;
 
 use super::Seen;
-use super::process::{Opening, Process, judge};
+use super::process::{Opening, Process, assert_expected_error};
 use crate::node::{HOUR, Kind, Node, View, World, partition};
 use crate::topic::pass;
 
@@ -51,7 +51,7 @@ impl<'a> Cluster<'a> {
         world.store.set_faults(Faults {
             delay_max: Duration::from_millis(dice.pick(&[2, 30, 200])),
             lost_request: one_in * 2,
-            lost_answer: one_in * 2,
+            lost_response: one_in * 2,
             late: one_in * 2,
             repeated: one_in / 2,
             late_max: Duration::from_secs(dice.pick(&[1, 20, 900])),
@@ -107,7 +107,7 @@ impl<'a> Cluster<'a> {
             93 => self.delete_records(index),
             94..96 => self.check_rebuild(index).await,
             96..98 => self.begin_sweep(),
-            98 => self.world.store.go_away(Duration::from_secs(self.dice.pick(&[2, 40]))),
+            98 => self.world.store.start_outage(Duration::from_secs(self.dice.pick(&[2, 40]))),
             _ => {
                 tokio::time::advance(HOUR * self.dice.pick(&[2, 13, 30])).await;
                 self.begin_sweep();
@@ -355,7 +355,10 @@ impl<'a> Cluster<'a> {
         let store = self.world.log_store();
         let grace = self.dice.pick(&[SWEEP_GRACE, Duration::ZERO]);
         self.sweeps.push(tokio::spawn(async move {
-            store.sweep(&view, grace).await.map_or_else(|error| judge(&error, None), drop);
+            store
+                .sweep(&view, grace)
+                .await
+                .map_or_else(|error| assert_expected_error(&error, None), drop);
         }));
     }
 }

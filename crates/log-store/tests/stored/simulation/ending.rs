@@ -6,7 +6,7 @@ use ottla_log_store::{SWEEP_GRACE, Stored};
 use ottla_object_store::Faults;
 
 use super::cluster::{BROKERS, Cluster, wake};
-use super::process::{judge, stop};
+use super::process::{assert_expected_error, stop};
 use crate::node::{HOUR, partition};
 use crate::topic::pass;
 
@@ -14,7 +14,7 @@ impl Cluster<'_> {
     /// Rebuilds a log from object storage only, which must work at any point in a run.
     pub async fn check_rebuild(&mut self, index: usize) {
         if let Err(error) = self.rebuild(index).await {
-            judge(&error, None);
+            assert_expected_error(&error, None);
         }
     }
 

@@ -38,7 +38,7 @@ pub async fn stop(task: JoinHandle<()>) {
 }
 
 /// Fails on an error that no fault of the simulation explains.
-pub fn judge(error: &Error, disk: Option<&MemoryDisk>) {
+pub fn assert_expected_error(error: &Error, disk: Option<&MemoryDisk>) {
     use Error::{Contended, NotLoaded, Over, Store, Superseded};
     let is_usual = matches!(error, Over | Superseded { .. } | Store(_) | Contended | NotLoaded);
     assert!(is_usual || disk.is_some_and(MemoryDisk::is_stopped), "{error}");
@@ -50,7 +50,8 @@ impl Process {
         let uploads = tokio::spawn(async move {
             loop {
                 journal.wait().await;
-                let outcome = journal.upload().await.inspect_err(|error| judge(error, None));
+                let outcome =
+                    journal.upload().await.inspect_err(|error| assert_expected_error(error, None));
                 pass(if outcome.is_ok() { Duration::from_millis(10) } else { BACKOFF }).await;
             }
         });
@@ -90,7 +91,7 @@ impl Process {
                     Opening::Claim => leader.claim().await,
                     Opening::Snapshot => leader.snapshot().await.map(drop),
                 };
-                match outcome.inspect_err(|error| judge(error, Some(&disk))) {
+                match outcome.inspect_err(|error| assert_expected_error(error, Some(&disk))) {
                     Ok(()) if !wants_snapshots => return,
                     Ok(()) => call = Opening::Snapshot,
                     Err(Error::Over | Error::Superseded { .. }) => return,
@@ -122,7 +123,9 @@ impl Process {
         }
         let journal = Arc::clone(&self.node.journal);
         self.trim.get_or_insert_with(|| {
-            tokio::spawn(async move { journal.trim().await.unwrap_or_else(|it| judge(&it, None)) })
+            tokio::spawn(async move {
+                journal.trim().await.unwrap_or_else(|it| assert_expected_error(&it, None))
+            })
         });
     }
 

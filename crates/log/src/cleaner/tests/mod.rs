@@ -234,7 +234,7 @@ fn aborts_count_wherever_their_marker_lies() {
 
 /// KAFKA-20452.
 #[test]
-fn emptied_last_batch_stays_at_the_high_watermark_alone() {
+fn empty_last_batch_is_retained_only_at_the_high_watermark() {
     for (has_later, expected) in [(false, (0, 0)), (true, (1, 1))] {
         let mut log = open(&disk(1), false, 0);
         put(&mut log, &[pair("a", None)]);

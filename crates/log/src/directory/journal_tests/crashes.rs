@@ -14,7 +14,7 @@ struct Model {
 
 /// Runs a deterministic workload of appends, commits, flushes and rolls on two logs until the
 /// machine stops.
-fn live(place: &mut Place, model: &mut Model, random: &SeededRandom) {
+fn live(place: &mut TestDirectory, model: &mut Model, random: &SeededRandom) {
     for step in 0..24 {
         for log in 0..place.logs.len() {
             for _ in 0..random.below(4) {
@@ -44,7 +44,7 @@ fn live(place: &mut Place, model: &mut Model, random: &SeededRandom) {
     }
 }
 
-fn check(place: &Place, model: &Model, what: &str) {
+fn check(place: &TestDirectory, model: &Model, what: &str) {
     for (log, sent) in place.logs.iter().zip(&model.sent) {
         let number = log.partition().partition as usize;
         let found: Vec<String> = values(log).into_iter().map(|(_, value)| value).collect();
@@ -61,7 +61,7 @@ fn check(place: &Place, model: &Model, what: &str) {
 /// Returns a disk with two durably created logs.
 fn prepared(seed: u64) -> MemoryDisk {
     let disk = new_disk(seed);
-    let mut place = Place::open(&disk);
+    let mut place = TestDirectory::open(&disk);
     place.create(0);
     place.create(1);
     disk
@@ -69,7 +69,7 @@ fn prepared(seed: u64) -> MemoryDisk {
 
 fn operations(seed: u64) -> u64 {
     let disk = prepared(seed);
-    let mut place = Place::open(&disk);
+    let mut place = TestDirectory::open(&disk);
     let before = disk.operations();
     live(&mut place, &mut Model::default(), &SeededRandom::new(seed));
     disk.operations() - before
@@ -84,13 +84,13 @@ fn records_survive_a_stop_in_any_operation() {
         for stop in (seed % step..all).step_by(step as usize) {
             let what = format!("seed {seed}, stopped in operation {stop}");
             let disk = prepared(seed);
-            let mut place = Place::open(&disk);
+            let mut place = TestDirectory::open(&disk);
             let mut model = Model::default();
             disk.stop_after(stop);
             live(&mut place, &mut model, &SeededRandom::new(seed));
             drop(place);
             disk.crash();
-            check(&Place::open(&disk), &model, &what);
+            check(&TestDirectory::open(&disk), &model, &what);
         }
     }
 }
@@ -103,7 +103,7 @@ fn restoration_survives_a_second_stop() {
         loop {
             let what = format!("seed {seed}, stopped again in operation {stop}");
             let disk = prepared(seed);
-            let mut place = Place::open(&disk);
+            let mut place = TestDirectory::open(&disk);
             let mut model = Model::default();
             disk.stop_after(first_stop);
             live(&mut place, &mut model, &SeededRandom::new(seed));
@@ -112,7 +112,7 @@ fn restoration_survives_a_second_stop() {
             disk.stop_after(stop);
             let is_over = reopens(&disk);
             disk.crash();
-            check(&Place::open(&disk), &model, &what);
+            check(&TestDirectory::open(&disk), &model, &what);
             if is_over {
                 break;
             }
@@ -141,7 +141,7 @@ fn log_survives_many_restarts() {
         let disk = prepared(seed);
         let mut model = Model::default();
         for life in 0..5 {
-            let mut place = Place::open(&disk);
+            let mut place = TestDirectory::open(&disk);
             check(&place, &model, &format!("seed {seed}, life {life}"));
             for (number, log) in place.logs.iter().enumerate() {
                 // Forget unacknowledged records that were lost.
@@ -153,6 +153,6 @@ fn log_survives_many_restarts() {
             drop(place);
             if random.below(3) == 0 { disk.kill() } else { disk.crash() }
         }
-        check(&Place::open(&disk), &model, &format!("seed {seed}, at the end"));
+        check(&TestDirectory::open(&disk), &model, &format!("seed {seed}, at the end"));
     }
 }

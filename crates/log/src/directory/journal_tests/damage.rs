@@ -16,7 +16,7 @@ const COMMIT_HEADER_BYTES: usize = 48;
 /// record each.
 fn three_commits(seed: u64) -> MemoryDisk {
     let disk = new_disk(seed);
-    let mut place = Place::open(&disk);
+    let mut place = TestDirectory::open(&disk);
     let log = place.create(0);
     for number in 0..3 {
         place.put(log, number..number + 1);
@@ -34,7 +34,7 @@ fn overwrite(disk: &MemoryDisk, position: u64, bytes: &[u8]) {
 }
 
 fn found(disk: &MemoryDisk) -> Vec<(i64, String)> {
-    values(&Place::open(disk).logs[0])
+    values(&TestDirectory::open(disk).logs[0])
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn everything_before_a_damaged_commit_is_restored() {
         overwrite(&disk, position, bytes);
         assert_eq!(found(&disk), numbered(0..left), "{what}");
         // The log accepts new appends from that point.
-        let mut place = Place::open(&disk);
+        let mut place = TestDirectory::open(&disk);
         place.put(0, left..left + 1);
         place.logs[0].flush(NOW).expect("a disk that works");
         place.put(0, left + 1..left + 2);
@@ -89,14 +89,14 @@ fn inconsistent_commit_with_valid_checksum_is_ignored() {
 fn journal_of_another_directory_is_set_aside() {
     let disk = three_commits(1);
     let other = Uuid::from_halves(9, 9);
-    let mut place = Place::open_as(&disk, other);
+    let mut place = TestDirectory::open_as(&disk, other);
     assert_eq!(values(&place.logs[0]), []);
     assert!(disk.exists(Path::new("/data/ottla-journal-0-stray")).expect("a disk that works"));
     place.put(0, 0..1);
     place.logs[0].flush(NOW).expect("a disk that works");
     drop(place);
     // The directory's own WAL now reuses the file number of the foreign WAL.
-    let place = Place::open_as(&disk, other);
+    let place = TestDirectory::open_as(&disk, other);
     assert_eq!(values(&place.logs[0]), numbered(0..1));
 }
 
@@ -118,7 +118,7 @@ fn journal_stops_at_a_failed_disk_and_loses_nothing() {
     ];
     for (seed, faults) in (0..20).flat_map(|seed| refusals.map(|faults| (seed, faults))) {
         let disk = new_disk(seed);
-        let mut place = Place::open(&disk);
+        let mut place = TestDirectory::open(&disk);
         let log = place.create(0);
         place.put(log, 0..5);
         place.commit();
@@ -143,7 +143,7 @@ fn journal_keeps_records_of_a_failed_flush() {
     let mut refused = 0;
     for (seed, sync_says_full) in (0..60).flat_map(|seed| [(seed, false), (seed, true)]) {
         let disk = new_disk(seed);
-        let mut place = Place::open(&disk);
+        let mut place = TestDirectory::open(&disk);
         let log = place.create(0);
         let other = place.create(1);
         place.put(log, 0..5);
@@ -172,7 +172,7 @@ fn journal_keeps_records_of_a_failed_flush() {
 #[test]
 fn full_disk_affects_one_log_and_loses_nothing_acknowledged() {
     let disk = new_disk(1);
-    let mut place = Place::open(&disk);
+    let mut place = TestDirectory::open(&disk);
     let log = place.create(0);
     let other = place.create(1);
     place.put(log, 0..5);
@@ -210,7 +210,7 @@ fn unopened_log_keeps_the_journal() {
 #[test]
 fn records_are_restored_into_segments_with_smaller_limits() {
     let disk = new_disk(1);
-    let mut place = Place::open(&disk);
+    let mut place = TestDirectory::open(&disk);
     let log = place.create(0);
     let large = "x".repeat(5_000);
     for value in ["small", &large, "last"] {
@@ -220,7 +220,7 @@ fn records_are_restored_into_segments_with_smaller_limits() {
     drop(place);
     cut(&disk, "00000000000000000000.log", 0);
     let smaller = LogConfig { segment_bytes: 1_000, ..(*config()).clone() };
-    let place = Place::open_with(&disk, DIRECTORY_ID, Arc::new(smaller));
+    let place = TestDirectory::open_with(&disk, DIRECTORY_ID, Arc::new(smaller));
     let expected = [(0, "small".to_owned()), (1, large), (2, "last".to_owned())];
     assert_eq!(values(&place.logs[0]), expected);
 }
@@ -235,7 +235,7 @@ fn cut(disk: &MemoryDisk, name: &str, len: u64) {
 fn holes_not_left_by_compaction_are_filled() {
     for (synced_to, left) in [(0, numbered(0..6)), (6, [numbered(0..2), numbered(3..6)].concat())] {
         let disk = new_disk(1);
-        let mut place = Place::open(&disk);
+        let mut place = TestDirectory::open(&disk);
         let log = place.create(0);
         place.put(log, 0..2);
         let whole = place.logs[log].size();
@@ -250,7 +250,7 @@ fn holes_not_left_by_compaction_are_filled() {
         cut(&disk, "00000000000000000000.log", whole);
         let compact = CleanupPolicy { delete: false, compact: true };
         let compacted = LogConfig { cleanup_policy: compact, ..(*config()).clone() };
-        let place = Place::open_with(&disk, DIRECTORY_ID, Arc::new(compacted));
+        let place = TestDirectory::open_with(&disk, DIRECTORY_ID, Arc::new(compacted));
         assert_eq!(values(&place.logs[0]), left, "synced to {synced_to}");
         assert_eq!(place.logs[0].log_end_offset(), 6);
     }
@@ -259,7 +259,7 @@ fn holes_not_left_by_compaction_are_filled() {
 #[test]
 fn restored_batch_keeps_the_log_start() {
     let disk = new_disk(1);
-    let mut place = Place::open(&disk);
+    let mut place = TestDirectory::open(&disk);
     let log = place.create(0);
     let mut builder = BatchBuilder::new(BatchOptions::default());
     for value in ["0", "1", "2"] {
@@ -272,6 +272,6 @@ fn restored_batch_keeps_the_log_start() {
     place.directory.checkpoint_log_start_offsets(&starts).expect("a disk that works");
     drop(place);
     cut(&disk, "00000000000000000000.log", 0);
-    let place = Place::open(&disk);
+    let place = TestDirectory::open(&disk);
     assert_eq!((place.logs[0].log_start_offset(), place.logs[0].log_end_offset()), (2, 3));
 }

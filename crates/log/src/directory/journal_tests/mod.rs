@@ -25,7 +25,7 @@ const TOPIC: Uuid = Uuid::from_halves(1, 1);
 const SMALL: JournalSize = JournalSize { files: 3, file_bytes: 8 * 4096 };
 
 /// A log directory whose logs use `ottla.durability=fsync`.
-struct Place {
+struct TestDirectory {
     disk: MemoryDisk,
     directory: LogDirectory,
     journal: Arc<Journal>,
@@ -41,16 +41,16 @@ fn config() -> Arc<LogConfig> {
     })
 }
 
-impl Place {
-    fn open(disk: &MemoryDisk) -> Place {
-        Place::open_as(disk, DIRECTORY_ID)
+impl TestDirectory {
+    fn open(disk: &MemoryDisk) -> TestDirectory {
+        TestDirectory::open_as(disk, DIRECTORY_ID)
     }
 
-    fn open_as(disk: &MemoryDisk, id: Uuid) -> Place {
-        Place::open_with(disk, id, config())
+    fn open_as(disk: &MemoryDisk, id: Uuid) -> TestDirectory {
+        TestDirectory::open_with(disk, id, config())
     }
 
-    fn open_with(disk: &MemoryDisk, id: Uuid, config: Arc<LogConfig>) -> Place {
+    fn open_with(disk: &MemoryDisk, id: Uuid, config: Arc<LogConfig>) -> TestDirectory {
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         let mut directory = LogDirectory::open(shared, Path::new("/data")).expect("a free lock");
         let journal = directory.open_journal(id, SMALL).expect("a disk that works");
@@ -58,7 +58,7 @@ impl Place {
         let options = LoadOptions { config_for: &config_for, threads: 1, now_ms: NOW };
         let loaded = directory.load(&options).expect("a directory that can be listed");
         assert!(loaded.failed.is_empty(), "{:?}", loaded.failed);
-        Place { disk: disk.clone(), directory, journal, logs: loaded.logs }
+        TestDirectory { disk: disk.clone(), directory, journal, logs: loaded.logs }
     }
 
     /// Creates a log and syncs its directory entries, so that its records depend only on the WAL.
@@ -100,17 +100,17 @@ impl Place {
     }
 
     /// Simulates a power failure and reopens the directory.
-    fn crash(self) -> Place {
+    fn crash(self) -> TestDirectory {
         let disk = self.leave();
         disk.crash();
-        Place::open(&disk)
+        TestDirectory::open(&disk)
     }
 
     /// Kills the process, which preserves the page cache, and reopens the directory.
-    fn kill(self) -> Place {
+    fn kill(self) -> TestDirectory {
         let disk = self.leave();
         disk.kill();
-        Place::open(&disk)
+        TestDirectory::open(&disk)
     }
 
     fn leave(self) -> MemoryDisk {
@@ -164,7 +164,7 @@ fn numbered(range: std::ops::Range<i64>) -> Vec<(i64, String)> {
 fn committed_records_are_restored_into_torn_segment() {
     let mut lost = 0;
     for seed in 0..50 {
-        let mut place = Place::open(&new_disk(seed));
+        let mut place = TestDirectory::open(&new_disk(seed));
         let log = place.create(0);
         place.put(log, 0..10);
         assert_eq!(place.logs[log].durable_end(), 0, "nothing waited for the disk");
@@ -174,7 +174,7 @@ fn committed_records_are_restored_into_torn_segment() {
         let disk = place.leave();
         disk.crash();
         lost += usize::from(without_journal(&disk).log_end_offset() < 10);
-        let place = Place::open(&disk);
+        let place = TestDirectory::open(&disk);
         assert_eq!(values(&place.logs[0]), numbered(0..10), "seed {seed}");
         // A second recovery has nothing to restore.
         let place = place.crash();
@@ -193,7 +193,7 @@ fn without_journal(disk: &MemoryDisk) -> Log {
 #[test]
 fn log_is_flushed_before_its_journaled_appends_count() {
     let disk = new_disk(1);
-    let mut place = Place::open(&disk);
+    let mut place = TestDirectory::open(&disk);
     let name = TopicPartition::new("topic", 0);
     let log = place.directory.create_log(&name, Some(TOPIC), config(), NOW).expect("a new log");
     place.logs.push(log);
@@ -212,7 +212,7 @@ fn log_is_flushed_before_its_journaled_appends_count() {
 
 #[test]
 fn batches_too_large_for_the_journal_are_flushed() {
-    let mut place = Place::open(&new_disk(1));
+    let mut place = TestDirectory::open(&new_disk(1));
     let log = place.create(0);
     let large = "x".repeat(SMALL.file_bytes as usize / 2);
     let size = JournalSize { files: 3, file_bytes: 4 * 4096 };
@@ -233,7 +233,7 @@ fn batches_too_large_for_the_journal_are_flushed() {
 
 #[test]
 fn full_journal_waits_for_segments() {
-    let mut place = Place::open(&new_disk(1));
+    let mut place = TestDirectory::open(&new_disk(1));
     let busy = place.create(0);
     let idle = place.create(1);
     place.put(idle, 0..1);
@@ -263,7 +263,7 @@ fn full_journal_waits_for_segments() {
 
 #[test]
 fn truncated_and_deleted_records_are_not_restored() {
-    type Change = fn(&mut Place);
+    type Change = fn(&mut TestDirectory);
     let truncate: Change = |place| {
         place.logs[0].truncate_to(6, NOW).expect("a disk that works");
     };
@@ -290,7 +290,7 @@ fn truncated_and_deleted_records_are_not_restored() {
         [(truncate, 0..6), (raise, 7..10), (start_over, 20..20), (recreate, 0..0), (again, 0..0)]
     {
         for seed in 0..20 {
-            let mut place = Place::open(&new_disk(seed));
+            let mut place = TestDirectory::open(&new_disk(seed));
             let log = place.create(0);
             place.put(log, 0..10);
             place.commit();
@@ -306,7 +306,7 @@ fn truncated_and_deleted_records_are_not_restored() {
 #[test]
 fn new_records_replace_truncated_ones_after_crash() {
     for seed in 0..50 {
-        let mut place = Place::open(&new_disk(seed));
+        let mut place = TestDirectory::open(&new_disk(seed));
         let log = place.create(0);
         place.put(log, 0..10);
         place.commit();
@@ -327,7 +327,7 @@ fn new_records_replace_truncated_ones_after_crash() {
 /// the end of the file.
 #[test]
 fn records_after_truncation_within_a_gap_are_restored() {
-    let replicate = |place: &mut Place, base_offset: i64| {
+    let replicate = |place: &mut TestDirectory, base_offset: i64| {
         let options =
             BatchOptions { base_offset, partition_leader_epoch: 0, ..BatchOptions::default() };
         let mut builder = BatchBuilder::new(options);
@@ -336,7 +336,7 @@ fn records_after_truncation_within_a_gap_are_restored() {
         place.logs[0].append_as_follower(records, 0, NOW).expect("accepted");
     };
     for seed in 0..50 {
-        let mut place = Place::open(&new_disk(seed));
+        let mut place = TestDirectory::open(&new_disk(seed));
         let log = place.create(0);
         for base_offset in [0, 10] {
             replicate(&mut place, base_offset);
@@ -354,7 +354,7 @@ fn records_after_truncation_within_a_gap_are_restored() {
 
 #[test]
 fn unjournaled_records_stay_after_journaled_ones() {
-    let mut place = Place::open(&new_disk(1));
+    let mut place = TestDirectory::open(&new_disk(1));
     let log = place.create(0);
     place.put(log, 0..5);
     place.commit();
@@ -376,7 +376,7 @@ fn unjournaled_records_stay_after_journaled_ones() {
 #[test]
 fn clean_shutdown_empties_the_journal() {
     let disk = new_disk(1);
-    let mut place = Place::open(&disk);
+    let mut place = TestDirectory::open(&disk);
     let log = place.create(0);
     place.put(log, 0..10);
     place.commit();
@@ -389,13 +389,13 @@ fn clean_shutdown_empties_the_journal() {
     log.truncate_to(3, NOW).expect("a disk that works");
     drop(log);
     disk.remove_file(Path::new("/data/.kafka_cleanshutdown")).expect("it is there");
-    let place = Place::open(&disk);
+    let place = TestDirectory::open(&disk);
     assert_eq!(values(&place.logs[0]), numbered(0..3));
 }
 
 #[test]
 fn needed_journal_is_not_emptied() {
-    let mut place = Place::open(&new_disk(1));
+    let mut place = TestDirectory::open(&new_disk(1));
     let log = place.create(0);
     place.put(log, 0..10);
     place.commit();
@@ -404,7 +404,7 @@ fn needed_journal_is_not_emptied() {
 
 #[test]
 fn backlog_is_reported() {
-    let mut place = Place::open(&new_disk(1));
+    let mut place = TestDirectory::open(&new_disk(1));
     let log = place.create(0);
     let large = "x".repeat(SMALL.file_bytes as usize / 2);
     let mut count = 0;
@@ -426,7 +426,7 @@ fn backlog_is_reported() {
 fn end_of_a_deleted_transaction_is_restored() {
     for seed in 0..100 {
         let disk = new_disk(seed).with_names_in_order();
-        let mut place = Place::open(&disk);
+        let mut place = TestDirectory::open(&disk);
         let log = place.create(0);
         let mut builder = BatchBuilder::new(in_transaction(5, 0));
         builder.append(NOW, Some(b"key"), Some(b"value"), &[]).expect("a small record");
@@ -442,7 +442,7 @@ fn end_of_a_deleted_transaction_is_restored() {
         disk.crash();
         let cleanup_policy = CleanupPolicy { delete: false, compact: true };
         let compacted = LogConfig { cleanup_policy, ..LogConfig::clone(&config()) };
-        let place = Place::open_with(&disk, DIRECTORY_ID, Arc::new(compacted));
+        let place = TestDirectory::open_with(&disk, DIRECTORY_ID, Arc::new(compacted));
         let log = &place.logs[0];
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (2, 2), "seed {seed}");
         assert!(!log.has_open_transaction(5, 0), "seed {seed}");

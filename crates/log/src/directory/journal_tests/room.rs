@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use ottla_world::Disk;
 use ottla_world::memory::Faults;
 
-use super::{NOW, Place, SMALL, new_disk, numbered, values};
+use super::{NOW, SMALL, TestDirectory, new_disk, numbered, values};
 
 /// Prevents the WAL file in `slot` from growing.
 fn no_room(disk: &ottla_world::memory::MemoryDisk, slot: usize) {
@@ -17,14 +17,14 @@ fn file(slot: usize) -> PathBuf {
     PathBuf::from(format!("/data/ottla-journal-{slot}"))
 }
 
-fn has_file(place: &Place, slot: usize) -> bool {
+fn has_file(place: &TestDirectory, slot: usize) -> bool {
     place.disk.exists(&file(slot)).expect("a disk that works")
 }
 
 #[test]
 fn logs_are_flushed_without_room_for_a_journal() {
     for slot in 0..2 {
-        let mut place = Place::open(&new_disk(1));
+        let mut place = TestDirectory::open(&new_disk(1));
         let log = place.create(0);
         no_room(&place.disk, slot);
         place.put(log, 0..5);
@@ -62,7 +62,7 @@ fn logs_are_flushed_without_room_for_a_journal() {
 
 #[test]
 fn journal_without_room_for_all_files_uses_fewer() {
-    let mut place = Place::open(&new_disk(1));
+    let mut place = TestDirectory::open(&new_disk(1));
     let log = place.create(0);
     no_room(&place.disk, SMALL.files - 1);
     for number in 0..60 {
@@ -84,7 +84,7 @@ fn journal_without_room_for_all_files_uses_fewer() {
 
 #[test]
 fn oversized_journal_is_restored_from_and_removed() {
-    let mut place = Place::open(&new_disk(3));
+    let mut place = TestDirectory::open(&new_disk(3));
     let log = place.create(0);
     place.put(log, 0..5);
     place.commit();
@@ -92,7 +92,7 @@ fn oversized_journal_is_restored_from_and_removed() {
     disk.crash();
     disk.remove_file(&file(1)).expect("it was made ahead");
     no_room(&disk, 1);
-    let place = Place::open(&disk);
+    let place = TestDirectory::open(&disk);
     assert_eq!(values(&place.logs[0]), numbered(0..5));
     assert!(!has_file(&place, 0) && !has_file(&place, 1));
     let mut place = place.crash();
@@ -103,23 +103,29 @@ fn oversized_journal_is_restored_from_and_removed() {
 
 #[test]
 fn journal_starts_once_there_is_room() {
-    let mut place = Place::open(&new_disk(1));
+    let mut place = TestDirectory::open(&new_disk(1));
     let log = place.create(0);
-    assert!(!place.journal.look_for_room().expect("a disk that works"), "it lacks nothing");
+    assert!(
+        !place.journal.resume_if_space_available().expect("a disk that works"),
+        "it lacks nothing"
+    );
     no_room(&place.disk, 1);
     place.put(log, 0..5);
     assert_eq!(place.commit().refused.len(), 1);
     place.logs[log].not_journaled();
     place.logs[log].flush(NOW).expect("a disk that works");
     // There is still no space, so no files are left behind and no entries are submitted.
-    assert!(!place.journal.look_for_room().expect("a disk that works"));
+    assert!(!place.journal.resume_if_space_available().expect("a disk that works"));
     assert!(!has_file(&place, 0) && !has_file(&place, 1));
     place.put(log, 5..6);
     assert!(place.logs[log].waits_for_flush());
     place.logs[log].flush(NOW).expect("a disk that works");
     place.disk.set_faults(Faults::default());
-    assert!(place.journal.look_for_room().expect("a disk that works"));
-    assert!(!place.journal.look_for_room().expect("a disk that works"), "it has one now");
+    assert!(place.journal.resume_if_space_available().expect("a disk that works"));
+    assert!(
+        !place.journal.resume_if_space_available().expect("a disk that works"),
+        "it has one now"
+    );
     place.put(log, 6..9);
     let commit = place.commit();
     assert_eq!((commit.refused.len(), commit.entries), (0, 3));

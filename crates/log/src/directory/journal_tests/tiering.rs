@@ -1,5 +1,5 @@
 //! Tests of tiered logs with a WAL, crashing the machine at every disk operation.
-use super::{NOW, Place, everything, new_disk};
+use super::{NOW, TestDirectory, everything, new_disk};
 use crate::{EpochStart, Log, Tiering};
 
 const TIERING: Tiering = Tiering {
@@ -12,8 +12,8 @@ const TIERING: Tiering = Tiering {
 
 /// Creates a tiered log that starts at offset 1, with segments at 0, 3, 6 and 9, each in a
 /// different leader epoch. The records are durable only in the WAL.
-fn tiered(seed: u64) -> Place {
-    let mut place = Place::open(&new_disk(seed));
+fn tiered(seed: u64) -> TestDirectory {
+    let mut place = TestDirectory::open(&new_disk(seed));
     place.create(0);
     place.logs[0].set_tiering(Some(TIERING)).unwrap();
     for offset in 0..11 {
@@ -28,7 +28,7 @@ fn tiered(seed: u64) -> Place {
     place
 }
 
-fn restarted(place: Place, seed: u64) -> Place {
+fn restarted(place: TestDirectory, seed: u64) -> TestDirectory {
     let mut place = if seed.is_multiple_of(4) { place.kill() } else { place.crash() };
     place.logs[0].set_tiering(Some(TIERING)).unwrap();
     place
@@ -72,7 +72,7 @@ fn start_after_remote_records_is_whole_or_absent_after_a_crash() {
     let part = leader.logs[0].remote_part().unwrap().unwrap();
     let mut ends = std::collections::BTreeSet::new();
     for seed in 0..400 {
-        let mut place = Place::open(&new_disk(seed));
+        let mut place = TestDirectory::open(&new_disk(seed));
         place.create(0);
         place.put(0, 0..2);
         place.commit();

@@ -34,18 +34,18 @@ pub(in crate::log) struct Doubt {
     /// The new log start offset while a full truncation is in progress.
     starts_over_at: Option<i64>,
     /// The highest recovery point that may have been checkpointed.
-    told: i64,
+    may_checkpoint: i64,
     /// Cloned by every sync in progress.
     syncs: Arc<()>,
 }
 
 impl Doubt {
-    /// Reads the marker left by the previous process. `told` is the checkpointed recovery point.
+    /// Reads the marker left by the previous process. `may_checkpoint` is the checkpointed recovery point.
     pub(in crate::log) fn find(
         disk: &Arc<dyn Disk>,
         directory: &Path,
         is_raised: bool,
-        told: i64,
+        may_checkpoint: i64,
     ) -> Result<Doubt> {
         let path = directory.join(DOUBT_FILE);
         let mut offsets = Vec::new();
@@ -61,7 +61,15 @@ impl Doubt {
         let cut_at = offsets.first().copied();
         let starts_over_at = offsets.get(1).copied();
         let disk = Arc::clone(disk);
-        Ok(Doubt { disk, path, is_raised, cut_at, starts_over_at, told, syncs: Arc::default() })
+        Ok(Doubt {
+            disk,
+            path,
+            is_raised,
+            cut_at,
+            starts_over_at,
+            may_checkpoint,
+            syncs: Arc::default(),
+        })
     }
 
     pub(in crate::log) fn is_raised(&self) -> bool {
@@ -69,13 +77,13 @@ impl Doubt {
     }
 
     /// Caps a checkpointed recovery point at the offset in the marker.
-    pub(in crate::log) fn believe(&self, recovery_point: i64) -> i64 {
+    pub(in crate::log) fn cap_recovery_point(&self, recovery_point: i64) -> i64 {
         self.cut_at.map_or(recovery_point, |cut_at| cut_at.min(recovery_point))
     }
 
     /// Records that this recovery point may be checkpointed.
-    pub(in crate::log) fn told(&mut self, recovery_point: i64) {
-        self.told = self.told.max(recovery_point);
+    pub(in crate::log) fn may_checkpoint(&mut self, recovery_point: i64) {
+        self.may_checkpoint = self.may_checkpoint.max(recovery_point);
     }
 
     /// Creates the marker before a sync. The sync is considered in progress until the returned
@@ -86,8 +94,8 @@ impl Doubt {
     }
 
     /// Creates the marker before a truncation that lowers the recovery point to `recovery_point`.
-    pub(in crate::log) fn raise_for_cut(&mut self, recovery_point: i64) -> Result<()> {
-        let lowest = self.cut_at.unwrap_or(self.told);
+    pub(in crate::log) fn raise_for_truncation(&mut self, recovery_point: i64) -> Result<()> {
+        let lowest = self.cut_at.unwrap_or(self.may_checkpoint);
         if recovery_point < lowest {
             self.write(recovery_point)?;
         } else if !self.is_raised {
@@ -142,7 +150,7 @@ impl Doubt {
         if !self.is_raised {
             return Ok(());
         }
-        if let Some(cut_at) = self.cut_at.filter(|_| recovery_point < self.told) {
+        if let Some(cut_at) = self.cut_at.filter(|_| recovery_point < self.may_checkpoint) {
             // The cleaner may now leave gaps below this offset, and recovery must not mistake them
             // for crash damage.
             return if cut_at < recovery_point { self.write(recovery_point) } else { Ok(()) };

@@ -22,7 +22,7 @@ pub(in crate::log) struct Unsynced {
     /// True if the log's directory has unsynced entries.
     pub(in crate::log) names: bool,
     /// True if files were deleted, which a crash could undo. A clean shutdown syncs the deletions.
-    pub(in crate::log) names_given_up: bool,
+    pub(in crate::log) has_deleted_files: bool,
     /// True if the log's entry in its parent directory is unsynced.
     pub(in crate::log) directory: bool,
     /// Small files that may be gone by the time they are synced.
@@ -30,7 +30,7 @@ pub(in crate::log) struct Unsynced {
     /// First offset of the transactions whose markers are not synced.
     pub(in crate::log) ended_from: Option<i64>,
     /// The changes covered by the latest flush, kept until it succeeds.
-    pub(in crate::log) under_way: Option<Box<Unsynced>>,
+    pub(in crate::log) in_progress: Option<Box<Unsynced>>,
     /// Number of flushes started.
     pub(in crate::log) flushes: u64,
 }
@@ -46,13 +46,13 @@ impl Unsynced {
             ended_from: self.ended_from.take(),
             ..Unsynced::default()
         };
-        if let Some(before) = self.under_way.take() {
+        if let Some(before) = self.in_progress.take() {
             taken.names |= before.names;
             taken.directory |= before.directory;
             taken.paths.extend(before.paths);
             taken.ended_from = first_of([taken.ended_from, before.ended_from]);
         }
-        self.under_way = Some(Box::new(taken.clone()));
+        self.in_progress = Some(Box::new(taken.clone()));
         self.bytes = 0;
         self.flushes += 1;
         taken
@@ -60,13 +60,13 @@ impl Unsynced {
 
     /// Returns true until a flush has successfully synced the directory entries.
     pub(super) fn has_names(&self) -> bool {
-        self.names || self.under_way.as_ref().is_some_and(|taken| taken.names)
+        self.names || self.in_progress.as_ref().is_some_and(|taken| taken.names)
     }
 
     /// Records that flush `number` succeeded.
     fn end(&mut self, number: u64) {
         if number == self.flushes {
-            self.under_way = None;
+            self.in_progress = None;
         }
     }
 }
@@ -86,7 +86,7 @@ pub struct PendingFlush {
     directory: PathBuf,
     flushed: FlushedTo,
     #[expect(dead_code, reason = "held until the outcome is known")]
-    under_way: Option<Arc<()>>,
+    in_progress: Option<Arc<()>>,
 }
 
 /// Proof that everything before an offset is on disk.
@@ -116,22 +116,22 @@ impl PendingFlush {
         }
         for path in &self.unsynced.paths {
             let file = self.disk.open(path, OpenMode::Write);
-            Self::unless_gone(path, file.and_then(|file| file.sync_all()))?;
+            Self::ignore_not_found(path, file.and_then(|file| file.sync_all()))?;
         }
         if self.unsynced.names {
-            Self::unless_gone(&self.directory, self.disk.sync_dir(&self.directory))?;
+            Self::ignore_not_found(&self.directory, self.disk.sync_dir(&self.directory))?;
         }
         if self.unsynced.directory
             && let Some(parent) = self.directory.parent()
         {
-            Self::unless_gone(parent, self.disk.sync_dir(parent))?;
+            Self::ignore_not_found(parent, self.disk.sync_dir(parent))?;
         }
         Ok(())
     }
 
     /// Ignores `NotFound`, because small files and directories may have been removed or renamed in
     /// the meantime.
-    fn unless_gone(path: &Path, synced: io::Result<()>) -> Result<()> {
+    fn ignore_not_found(path: &Path, synced: io::Result<()>) -> Result<()> {
         match synced {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             synced => synced.map_err(Error::io("sync", path)),
@@ -168,15 +168,15 @@ impl Log {
 
     /// Returns the first offset of the transactions whose markers could be lost in a crash.
     pub(in crate::log) fn first_unsynced_end(&self) -> Option<i64> {
-        let under_way = self.unsynced.under_way.as_ref().and_then(|before| before.ended_from);
-        first_of([self.producers.ended_from(), self.unsynced.ended_from, under_way])
+        let in_progress = self.unsynced.in_progress.as_ref().and_then(|before| before.ended_from);
+        first_of([self.producers.ended_from(), self.unsynced.ended_from, in_progress])
     }
 
     /// Prepares a flush up to the log end offset. Returns `None` if there is nothing to sync.
     pub fn prepare_flush(&mut self) -> Result<Option<PendingFlush>> {
         if self.recovery_point >= self.log_end && !self.unsynced.names {
             self.require(Needs::Records)?;
-            self.tell_flushed();
+            self.report_flushed();
             return Ok(None);
         }
         self.change(Needs::Records, |log| log.collect(false, |_| true)).map(Some)
@@ -192,7 +192,7 @@ impl Log {
 
     /// Syncs everything, except files that this process has not changed.
     fn sync_touched(&mut self) -> Result<FlushedTo> {
-        self.unsynced.names |= std::mem::take(&mut self.unsynced.names_given_up);
+        self.unsynced.names |= std::mem::take(&mut self.unsynced.has_deleted_files);
         let is_flushed = self.recovery_point >= self.log_end && !self.doubt.is_raised();
         let flushed = self.collect(true, |file| !is_flushed || file.is_written())?.run()?;
         self.unsynced.end(flushed.number);
@@ -234,7 +234,7 @@ impl Log {
                 truncations: self.truncations,
                 number: self.unsynced.flushes,
             },
-            under_way: has_work.then(|| self.doubt.raise_for_sync()),
+            in_progress: has_work.then(|| self.doubt.raise_for_sync()),
         })
     }
 

@@ -143,12 +143,12 @@ impl Log {
         self.doubt.settle(recovery_point)?;
         self.recovery_point = flushed_to;
         self.is_settled = true;
-        self.doubt.told(recovery_point);
+        self.doubt.may_checkpoint(recovery_point);
         let Some(journaling) = &mut self.journaling else { return Ok(()) };
         if let Some(run) = &mut journaling.run {
             run.is_anchored |= run.start <= self.recovery_point;
         }
-        self.tell_flushed();
+        self.report_flushed();
         Ok(())
     }
 
@@ -163,7 +163,7 @@ impl Log {
 
     /// Reports the recovery point to the WAL, so that it can reuse files pinned only by flushed
     /// records.
-    pub(in crate::log) fn tell_flushed(&self) {
+    pub(in crate::log) fn report_flushed(&self) {
         if let Some(journaling) = &self.journaling
             && let Some(key) = journaling.key
         {
@@ -172,7 +172,7 @@ impl Log {
     }
 
     /// Writes an event other than an append to the WAL.
-    pub(in crate::log) fn tell_journal(&mut self, event: Event) {
+    pub(in crate::log) fn write_wal_event(&mut self, event: Event) {
         let Some(journaling) = &mut self.journaling else { return };
         let Some(key) = journaling.key else { return };
         journaling.journal.event(key, event);
@@ -194,7 +194,7 @@ impl Log {
 
     /// Detaches the log from the WAL when the log is removed from its directory.
     pub(crate) fn leave_journal(&mut self) {
-        self.tell_journal(Event::Forgotten);
+        self.write_wal_event(Event::Forgotten);
         self.journaling = None;
     }
 
@@ -206,7 +206,7 @@ impl Log {
         let Some(key) = journaling.key else { return };
         let journal = Arc::clone(&journaling.journal);
         // Never retry a failed sync: the kernel may have dropped the pages that it could not write.
-        let kept = if is_unsynced || error.blames_disk() || error.is_failed_sync() {
+        let kept = if is_unsynced || error.is_disk_failure() || error.is_failed_sync() {
             None
         } else {
             self.sync_everything().ok()

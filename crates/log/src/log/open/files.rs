@@ -12,7 +12,7 @@ use crate::log::Log;
 use crate::log::durability::{DOUBT_FILE, Doubt};
 use crate::log::truncate::finish_start_over;
 use crate::names::{CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, SWAP_SUFFIX, TopicPartition};
-use crate::segment::{Home, Segment};
+use crate::segment::{Segment, SegmentLocation};
 
 /// A log whose files have been listed but not read. It reports the cost of recovery, so that short
 /// recoveries can run first.
@@ -20,7 +20,7 @@ use crate::segment::{Home, Segment};
 pub struct UnopenedLog {
     pub(super) options: OpenLog,
     pub(super) partition: TopicPartition,
-    pub(super) home: Arc<Home>,
+    pub(super) home: Arc<SegmentLocation>,
     pub(super) is_new: bool,
     pub(super) segments: BTreeMap<i64, Box<Segment>>,
     /// Segments with a missing or invalid index.
@@ -44,7 +44,7 @@ impl UnopenedLog {
     /// compactions.
     pub fn find(disk: Arc<dyn Disk>, mut options: OpenLog) -> Result<UnopenedLog> {
         let partition = partition_of(&options.directory)?;
-        let home = Arc::new(Home {
+        let home = Arc::new(SegmentLocation {
             disk,
             descriptors: Arc::clone(&options.descriptors),
             directory: options.directory.clone(),
@@ -54,7 +54,7 @@ impl UnopenedLog {
         let is_in_doubt = listed.iter().flatten().any(|name| name == DOUBT_FILE);
         let told = options.recovery_point;
         let doubt = Doubt::find(&home.disk, &home.directory, is_in_doubt, told)?;
-        options.recovery_point = doubt.believe(told);
+        options.recovery_point = doubt.cap_recovery_point(told);
         let is_new = listed.is_none();
         let mut names = listed.unwrap_or_default();
         if let Some(offset) = doubt.starts_over_at() {
@@ -90,7 +90,7 @@ impl UnopenedLog {
                     let mut segment = Segment::open(&self.home, *base_offset, config, now_ms)?;
                     let has = |kind| files.contains(&(*base_offset, kind));
                     let is_ragged = if has(FileKind::TransactionIndex) {
-                        segment.transaction_index_is_ragged()?
+                        segment.transaction_index_is_torn()?
                     } else {
                         segment.has_no_aborted();
                         false
@@ -159,8 +159,12 @@ fn partition_of(directory: &Path) -> Result<TopicPartition> {
 
 /// Removes leftover deleted files and orphaned indexes, and completes or rolls back an interrupted
 /// compaction. Returns the remaining file names.
-fn settle_files(home: &Home, is_new: bool, mut names: Vec<String>) -> Result<Vec<String>> {
-    let Home { disk, directory, .. } = home;
+fn settle_files(
+    home: &SegmentLocation,
+    is_new: bool,
+    mut names: Vec<String>,
+) -> Result<Vec<String>> {
+    let SegmentLocation { disk, directory, .. } = home;
     let remove = |name: &str| {
         let path = directory.join(name);
         disk.remove_file(&path).map_err(Error::io("remove", &path))
@@ -193,7 +197,7 @@ fn settle_files(home: &Home, is_new: bool, mut names: Vec<String>) -> Result<Vec
 }
 
 /// Lists the files in the log's directory, or returns `None` if the directory does not exist.
-fn names_in(home: &Home) -> Result<Option<Vec<String>>> {
+fn names_in(home: &SegmentLocation) -> Result<Option<Vec<String>>> {
     match home.disk.read_dir(&home.directory) {
         Ok(entries) => {
             let files = entries.into_iter().filter(|entry| !entry.is_dir);

@@ -19,7 +19,7 @@ use crate::producers::Producers;
 use crate::segment::Segment;
 
 /// Parts of a log that have to be scanned.
-struct Doubts<'a> {
+struct RecoveryScope<'a> {
     /// Base offset of the first segment that may be torn.
     torn_from: i64,
     /// Segments that begin below this offset have been compacted.
@@ -27,7 +27,7 @@ struct Doubts<'a> {
     /// Segments that lack an index.
     unindexed: BTreeSet<i64>,
     /// True if a failed sync may have left records in the page cache only.
-    is_unkept: bool,
+    sync_may_have_failed: bool,
     watch: &'a RecoveryWatch,
 }
 
@@ -86,8 +86,9 @@ impl UnopenedLog {
         };
         watch.set_remaining(remaining);
         let cleaned_to = options.cleaned_to;
-        let is_unkept = log.doubt.is_raised() && !options.clean;
-        let doubts = Doubts { torn_from, cleaned_to, unindexed, is_unkept, watch };
+        let sync_may_have_failed = log.doubt.is_raised() && !options.clean;
+        let doubts =
+            RecoveryScope { torn_from, cleaned_to, unindexed, sync_may_have_failed, watch };
         let loaded = log.load(&options, epochs_are_lost, &doubts);
         watch.set_remaining(0);
         loaded.map(|()| log)
@@ -99,17 +100,17 @@ impl Log {
         &mut self,
         options: &OpenLog,
         epochs_are_lost: bool,
-        doubts: &Doubts<'_>,
+        doubts: &RecoveryScope<'_>,
     ) -> Result<()> {
         self.read_topic_id(options.clean)?;
-        if doubts.is_unkept {
+        if doubts.sync_may_have_failed {
             tracing::warn!(
                 partition = %self.name, recovery_point = self.recovery_point,
                 "a sync may have failed: rewriting the records after the recovery point"
             );
             self.doubt_small_files();
             let written = self.write_doubted_files();
-            self.go_on_without_room(written)?;
+            self.tolerate_full_disk(written)?;
         }
         let base_offsets: BTreeSet<i64> = self.segments.keys().copied().collect();
         self.producers.remove_stray_snapshots(&base_offsets)?;
@@ -140,24 +141,24 @@ impl Log {
         self.producers.set_synced_to(self.recovery_point);
         if !options.clean {
             let taken = self.producers.take_snapshot();
-            self.go_on_without_room(taken)?;
+            self.tolerate_full_disk(taken)?;
         }
-        if was_cut || doubts.is_unkept || self.doubt.starts_over_at().is_some() {
+        if was_cut || doubts.sync_may_have_failed || self.doubt.starts_over_at().is_some() {
             // Otherwise, another crash could bring back the truncated records in place of newer
             // records.
             let flushed = self.sync_everything();
-            if let Some(flushed) = self.go_on_without_room(flushed)? {
+            if let Some(flushed) = self.tolerate_full_disk(flushed)? {
                 self.recovery_point = flushed.offset;
                 self.doubt.has_started_over()?;
             }
         }
         // This recovery point may be checkpointed before the first flush.
-        self.doubt.told(self.recovery_point());
+        self.doubt.may_checkpoint(self.recovery_point());
         // On a full disk nothing was synced, so the marker must stay.
-        if !self.is_out_of_room() && (was_cut || doubts.is_unkept || options.clean) {
+        if !self.is_out_of_room() && (was_cut || doubts.sync_may_have_failed || options.clean) {
             let recovery_point = self.recovery_point();
             let settled = self.doubt.settle(recovery_point);
-            self.go_on_without_room(settled)?;
+            self.tolerate_full_disk(settled)?;
         }
         let config = Arc::clone(&self.config);
         self.active_mut().unseal(&config)
@@ -184,11 +185,11 @@ impl Log {
         self.producers.remove_snapshots_after(torn_from)?;
         self.producers.set_synced_to(self.recovery_point);
         let watch = RecoveryWatch::default();
-        let doubts = Doubts {
+        let doubts = RecoveryScope {
             torn_from,
             cleaned_to: i64::MAX,
             unindexed: BTreeSet::new(),
-            is_unkept: true,
+            sync_may_have_failed: true,
             watch: &watch,
         };
         if self.recover_segments(&doubts, now_ms)? || sizes(self) != before {
@@ -204,7 +205,7 @@ impl Log {
 
     /// Scans the segments that may be torn or lack usable indexes. Returns true if the log was
     /// truncated.
-    fn recover_segments(&mut self, doubts: &Doubts<'_>, now_ms: i64) -> Result<bool> {
+    fn recover_segments(&mut self, doubts: &RecoveryScope<'_>, now_ms: i64) -> Result<bool> {
         let base_offsets: Vec<i64> = self.segments.keys().copied().collect();
         let newest = base_offsets.last().copied();
         for base_offset in base_offsets {
@@ -220,13 +221,13 @@ impl Log {
                 return Err(Error::Stopped { path: self.directory.clone() });
             }
             let cut = self.recover_segment(base_offset, now_ms)?;
-            if doubts.is_unkept {
+            if doubts.sync_may_have_failed {
                 self.write_again(base_offset)?;
             }
             if !is_torn {
                 self.sync_segment(base_offset)?;
             }
-            doubts.watch.one_is_done();
+            doubts.watch.on_segment_recovered();
             if newest != Some(base_offset) {
                 self.segments[&base_offset].release();
             }
@@ -264,8 +265,8 @@ impl Log {
         // The snapshot preserves producers whose batches are all below the log start offset.
         self.producers.set_end_offset(segment.next_offset()?);
         let taken = self.producers.take_snapshot();
-        self.go_on_without_room(sealed)?;
-        self.go_on_without_room(taken)?;
+        self.tolerate_full_disk(sealed)?;
+        self.tolerate_full_disk(taken)?;
         self.unsynced.names = true;
         Ok(cut)
     }
@@ -309,7 +310,7 @@ impl Log {
     /// records.
     fn drop_segments_after(&mut self, base_offset: i64) -> Result<()> {
         let end = self.segments[&base_offset].next_offset()?;
-        self.doubt.raise_for_cut(self.recovery_point.min(end))?;
+        self.doubt.raise_for_truncation(self.recovery_point.min(end))?;
         let later: Vec<i64> =
             self.segments.range(base_offset + 1..).map(|(base, _)| *base).collect();
         for base_offset in later.into_iter().rev() {

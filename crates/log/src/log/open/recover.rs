@@ -62,15 +62,15 @@ impl Recovery<'_> {
         }
         let cut = end - segment.bytes();
         if let Some(error) = broken
-            && !segment.ends_in_room()?
+            && !segment.ends_in_padding()?
         {
             tracing::warn!(
                 file = %records.path().display(), position = segment.bytes(), cut, %error,
                 "truncating incomplete or corrupt data at the end of a segment"
             );
-            self.doubt.raise_for_cut(self.recovery_point.min(expected))?;
+            self.doubt.raise_for_truncation(self.recovery_point.min(expected))?;
         }
-        segment.cut_to_noted()?;
+        segment.truncate_to_tracked_size()?;
         Ok(cut)
     }
 

@@ -28,7 +28,7 @@ impl RecoveryWatch {
         self.remaining_segments.store(segments, Ordering::Relaxed);
     }
 
-    pub(super) fn one_is_done(&self) {
+    pub(super) fn on_segment_recovered(&self) {
         let less = |remaining: usize| Some(remaining.saturating_sub(1));
         // The closure always returns a value.
         let _ = self.remaining_segments.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);

@@ -192,7 +192,7 @@ fn recovery_that_finds_no_room_does_not_make_up_for_a_failed_sync() {
     disk.set_faults(Faults { sync_error_one_in: 1, sync_says_full: true, ..Faults::default() });
     assert!(log.flush(NOW).is_err());
     let full = Error::OutOfRoom { path: DIRECTORY.into() };
-    assert_eq!(log.go_on_without_room::<()>(Err(full)).unwrap(), None);
+    assert_eq!(log.tolerate_full_disk::<()>(Err(full)).unwrap(), None);
     assert_eq!((log.is_out_of_room(), log.is_offline()), (true, true));
 }
 

@@ -47,7 +47,7 @@ impl Log {
             }
             if deleted == 0 {
                 self.sync_small_file(self.epochs.path())?;
-                self.sync_names()?;
+                self.sync_directory_entries()?;
             }
             self.keep_producers_at(next, now_ms)?;
             self.remote.start = Some(self.log_start_offset());
@@ -71,7 +71,7 @@ impl Log {
         if !self.producers.beginning_at(offset).read_snapshot_at(offset)? {
             let snapshot = self.producers_at(offset, None)?.read(now_ms)?;
             match self.producers.add_snapshot(offset, &snapshot) {
-                Ok(_) => self.sync_names()?,
+                Ok(_) => self.sync_directory_entries()?,
                 // Continue on a full disk, because deleting segments frees space.
                 Err(error) if error.is_out_of_room() => {}
                 Err(error) => return Err(error),
@@ -90,7 +90,7 @@ impl Log {
         synced.inspect_err(|_| raise_doubt(self.disk.as_ref(), &self.directory))
     }
 
-    pub(in crate::log) fn sync_names(&self) -> Result<()> {
+    pub(in crate::log) fn sync_directory_entries(&self) -> Result<()> {
         self.disk.sync_dir(&self.directory).map_err(Error::io("sync", &self.directory))
     }
 }

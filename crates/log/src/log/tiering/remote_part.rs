@@ -52,7 +52,7 @@ impl Log {
         self.producers.check_snapshot(part.local_start, &part.producer_snapshot)?;
         self.change(Needs::Records, |log| {
             log.start_over(part.local_start, Some(part), now_ms)?;
-            log.keep_cut()
+            log.sync_truncation()
         })
     }
 

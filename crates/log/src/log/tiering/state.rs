@@ -90,7 +90,8 @@ impl Log {
             return Ok(bytes);
         }
         let segment = &self.segments[&first];
-        Ok(bytes - segment.find_offset(offset)?.map_or(segment.bytes(), |place| place.position))
+        Ok(bytes
+            - segment.find_offset(offset)?.map_or(segment.bytes(), |location| location.position))
     }
 
     /// Returns the aborted transactions that begin below `bound` and have a local marker at or

@@ -6,8 +6,7 @@ use super::{BrokerKey, Update, key};
 
 const MAX: &str = "9223372036854775807";
 const IN_MEMORY: &str = "followers look up that offset in memory";
-const NO_PLUG_IN: &str =
-    "the node accesses the object storage at ottla.remote.storage.url directly";
+const NO_PLUGIN: &str = "the node accesses the object storage at ottla.remote.storage.url directly";
 const ONE_TOPIC: &str = "remote segment metadata is always stored in __remote_log_metadata";
 
 pub(super) static KEYS: &[BrokerKey] = &[
@@ -237,7 +236,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("128"),
         (Rule::AtLeast(0), Update::ReadOnly),
-        Effect::None(NO_PLUG_IN),
+        Effect::None(NO_PLUGIN),
         "The maximum size of the custom metadata that a plugin can store with each remote \
          segment.",
     ),
@@ -297,7 +296,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::String,
         None,
         (Rule::NonEmpty, Update::ReadOnly),
-        Effect::None(NO_PLUG_IN),
+        Effect::None(NO_PLUGIN),
         "The Java class that accesses remote storage.",
     ),
     key(
@@ -305,7 +304,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::String,
         None,
         (Rule::Any, Update::ReadOnly),
-        Effect::None(NO_PLUG_IN),
+        Effect::None(NO_PLUGIN),
         "The class path of the Java class that accesses remote storage.",
     ),
     key(

@@ -25,7 +25,7 @@ pub(super) enum Sign {
 
 /// Returns true if any of the broker's listeners passes the probe, or if the broker has no
 /// listeners.
-pub(super) async fn gives(broker: &BrokerImage, sign: Sign) -> bool {
+pub(super) async fn passes_probe(broker: &BrokerImage, sign: Sign) -> bool {
     for endpoint in &broker.endpoints {
         let connecting = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
         let is_there = match (timeout(CONNECT_TIMEOUT, connecting).await, sign) {
@@ -96,15 +96,18 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
             listener.local_addr().expect("bound").port()
         };
-        assert!(gives(&broker(&[closed, port]), Sign::Connection).await);
-        assert!(!gives(&broker(&[closed]), Sign::Connection).await);
+        assert!(passes_probe(&broker(&[closed, port]), Sign::Connection).await);
+        assert!(!passes_probe(&broker(&[closed]), Sign::Connection).await);
         let answer = Sign::Answer(CONNECT_TIMEOUT);
-        assert!(gives(&broker(&[]), answer).await, "nothing is known of it");
+        assert!(passes_probe(&broker(&[]), answer).await, "nothing is known of it");
         // The operating system accepts connections for a suspended process, which never responds.
-        assert!(!gives(&broker(&[port]), answer).await);
+        assert!(!passes_probe(&broker(&[port]), answer).await);
         let closing = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = closing.local_addr().expect("bound").port();
         tokio::spawn(async move { drop(closing.accept().await) });
-        assert!(gives(&broker(&[port]), answer).await, "the end of a connection is an answer");
+        assert!(
+            passes_probe(&broker(&[port]), answer).await,
+            "the end of a connection is an answer"
+        );
     }
 }

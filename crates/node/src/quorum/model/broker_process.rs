@@ -30,14 +30,14 @@ const HEARTBEAT_MS: i64 = 300;
 const SHRINK_MS: i64 = 500;
 
 /// A request to the controller.
-pub enum Errand {
+pub enum BrokerRequest {
     Register(Registrant),
     Heartbeat { broker_id: i32, epoch: i64, read_up_to: i64, leaves: bool },
     ChangeInSyncSets { broker_id: i32, epoch: i64, proposals: Proposals },
     AssignDirectories { broker_id: i32, epoch: i64, directories: Vec<DirectoryData> },
 }
 
-impl Errand {
+impl BrokerRequest {
     pub fn request(&self) -> Asked {
         match self {
             Self::Register(registrant) => registration(*registrant),
@@ -61,8 +61,8 @@ impl Errand {
 }
 
 /// An in-flight request.
-struct UnderWay {
-    errand: Errand,
+struct InFlightRequest {
+    broker_request: BrokerRequest,
     answer: Answer,
     since: i64,
 }
@@ -89,7 +89,7 @@ pub struct BrokerProcess {
     /// True once all lost replicas are reported. The broker participates only after that.
     has_reported_lost: bool,
     image: Arc<MetadataImage>,
-    under_way: Vec<UnderWay>,
+    under_way: Vec<InFlightRequest>,
     fetching: BTreeMap<i32, Fetching>,
     fetches: u64,
     heartbeat_at: i64,
@@ -167,56 +167,68 @@ impl BrokerProcess {
     }
 
     /// Processes the controller responses that were not lost, and returns the next requests.
-    pub fn errands(&mut self, now: i64, hears: bool) -> Vec<Errand> {
+    pub fn next_requests(&mut self, now: i64, hears: bool) -> Vec<BrokerRequest> {
         self.take_answers(now, hears);
         let broker_id = self.id.0;
         let Some(epoch) = self.epoch else {
             let registers = !self.under_way.is_empty();
-            return if registers { Vec::new() } else { vec![Errand::Register(self.registrant)] };
+            return if registers {
+                Vec::new()
+            } else {
+                vec![BrokerRequest::Register(self.registrant)]
+            };
         };
         let mut errands = Vec::new();
-        let is_assigning =
-            self.is_under_way(|errand| matches!(errand, Errand::AssignDirectories { .. }));
+        let is_assigning = self.is_in_flight(|broker_request| {
+            matches!(broker_request, BrokerRequest::AssignDirectories { .. })
+        });
         if !self.has_reported_lost {
             if !is_assigning && !self.lost.is_empty() {
                 let directories = std::mem::take(&mut self.lost);
-                errands.push(Errand::AssignDirectories { broker_id, epoch, directories });
+                errands.push(BrokerRequest::AssignDirectories { broker_id, epoch, directories });
             }
             return errands;
         }
         if !is_assigning && let Some(directories) = self.partitions.next_assignments() {
-            errands.push(Errand::AssignDirectories { broker_id, epoch, directories });
+            errands.push(BrokerRequest::AssignDirectories { broker_id, epoch, directories });
         }
         if now >= self.heartbeat_at {
             self.heartbeat_at = now + HEARTBEAT_MS;
             let read_up_to = self.image.provenance.offset;
-            errands.push(Errand::Heartbeat { broker_id, epoch, read_up_to, leaves: self.leaves });
+            errands.push(BrokerRequest::Heartbeat {
+                broker_id,
+                epoch,
+                read_up_to,
+                leaves: self.leaves,
+            });
         }
         if now >= self.shrink_at {
             self.shrink_at = now + SHRINK_MS;
             self.partitions.shrink_in_sync_sets();
         }
-        if !self.is_under_way(|errand| matches!(errand, Errand::ChangeInSyncSets { .. })) {
+        if !self.is_in_flight(|broker_request| {
+            matches!(broker_request, BrokerRequest::ChangeInSyncSets { .. })
+        }) {
             let proposals = self.partitions.take_in_sync_proposals();
             if !proposals.is_empty() {
-                errands.push(Errand::ChangeInSyncSets { broker_id, epoch, proposals });
+                errands.push(BrokerRequest::ChangeInSyncSets { broker_id, epoch, proposals });
             }
         }
         errands
     }
 
-    fn is_under_way(&self, is_meant: impl Fn(&Errand) -> bool) -> bool {
-        self.under_way.iter().any(|under_way| is_meant(&under_way.errand))
+    fn is_in_flight(&self, is_meant: impl Fn(&BrokerRequest) -> bool) -> bool {
+        self.under_way.iter().any(|under_way| is_meant(&under_way.broker_request))
     }
 
     /// Records a sent request.
-    pub fn asked(&mut self, errand: Errand, answer: Answer, now: i64) {
-        self.under_way.push(UnderWay { errand, answer, since: now });
+    pub fn asked(&mut self, broker_request: BrokerRequest, answer: Answer, now: i64) {
+        self.under_way.push(InFlightRequest { broker_request, answer, since: now });
     }
 
     /// Handles a request that failed or reached no controller.
-    pub fn failed(&self, errand: &Errand) {
-        if let Errand::ChangeInSyncSets { proposals, .. } = errand {
+    pub fn failed(&self, broker_request: &BrokerRequest) {
+        if let BrokerRequest::ChangeInSyncSets { proposals, .. } = broker_request {
             for (partition, _) in proposals {
                 self.partitions.propose_again(partition);
             }
@@ -257,30 +269,30 @@ impl BrokerProcess {
             match under_way.answer.try_recv() {
                 Err(TryRecvError::Empty) if !is_late => self.under_way.push(under_way),
                 Ok(Ok(Response::Body(response))) if hears => {
-                    self.answered(&under_way.errand, response);
+                    self.answered(&under_way.broker_request, response);
                 }
-                _ => self.failed(&under_way.errand),
+                _ => self.failed(&under_way.broker_request),
             }
         }
     }
 
-    fn answered(&mut self, errand: &Errand, response: ResponseBody) {
-        match (errand, response) {
-            (Errand::Register(_), ResponseBody::BrokerRegistration(response)) => {
+    fn answered(&mut self, broker_request: &BrokerRequest, response: ResponseBody) {
+        match (broker_request, response) {
+            (BrokerRequest::Register(_), ResponseBody::BrokerRegistration(response)) => {
                 self.epoch = (response.error_code == 0).then_some(response.broker_epoch);
             }
-            (Errand::Heartbeat { leaves, .. }, ResponseBody::BrokerHeartbeat(response)) => {
+            (BrokerRequest::Heartbeat { leaves, .. }, ResponseBody::BrokerHeartbeat(response)) => {
                 self.has_left |= *leaves && response.should_shut_down;
             }
             (
-                Errand::ChangeInSyncSets { proposals, .. },
+                BrokerRequest::ChangeInSyncSets { proposals, .. },
                 ResponseBody::AlterPartition(response),
             ) if response.error_code == 0 => settle(&self.partitions, proposals, *response),
             (
-                Errand::AssignDirectories { directories, .. },
+                BrokerRequest::AssignDirectories { directories, .. },
                 ResponseBody::AssignReplicasToDirs(response),
             ) if response.error_code == 0 => self.partitions.assignments_accepted(directories),
-            _ => self.failed(errand),
+            _ => self.failed(broker_request),
         }
     }
 }

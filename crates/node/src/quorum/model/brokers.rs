@@ -251,7 +251,7 @@ impl Brokers {
             return self.end(id, now, dice);
         }
         if machine.is_to_unregister {
-            if is_forgotten(id, hosts, dice) {
+            if is_unregistered(id, hosts, dice) {
                 machine.is_to_unregister = false;
                 self.recovering = None;
                 self.is_replacing = true;
@@ -273,7 +273,7 @@ impl Brokers {
         }
         let hears = !self.network.is_cut(CONTROLLERS, id);
         let is_heard = !self.network.is_cut(id, CONTROLLERS);
-        for errand in process.errands(now, hears) {
+        for errand in process.next_requests(now, hears) {
             match active_controller(hosts, dice).filter(|_| is_heard) {
                 Some(controller) => {
                     let answer = hosts.ask(controller, errand.request(), dice);
@@ -371,7 +371,7 @@ fn newest(hosts: &Hosts) -> Option<Arc<MetadataImage>> {
 }
 
 /// Asks the controller to unregister a broker. Returns true once no node's metadata lists it.
-fn is_forgotten(id: i32, hosts: &mut Hosts, dice: &Dice) -> bool {
+fn is_unregistered(id: i32, hosts: &mut Hosts, dice: &Dice) -> bool {
     let is_known = |(_, image): (i32, Arc<MetadataImage>)| image.broker(id).is_some();
     if newest(hosts).is_some() && !hosts.images().any(is_known) {
         return true;

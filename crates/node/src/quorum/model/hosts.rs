@@ -29,8 +29,8 @@ use super::history::History;
 use crate::controller::bootstrap::{self, FIRST_SNAPSHOT, Voter};
 use crate::metadata_log::DIRECTORY as METADATA_LOG;
 use crate::quorum::inbox::{ControllerRequest, Message, QuorumRequest};
-use crate::quorum::replica::{Replica, ReplicaParts, Surroundings};
-use crate::quorum::requests::{Answered, Messenger};
+use crate::quorum::replica::{QuorumChannels, Replica, ReplicaParts};
+use crate::quorum::requests::{Messenger, ResponseCallback};
 use crate::quorum::state::QuorumState;
 
 pub const CLUSTER_ID: &str = "simulated";
@@ -40,10 +40,10 @@ const BEGIN_MS: i64 = 1_700_000_000_000;
 
 /// Requests that a replica has sent and the network has not picked up yet.
 #[derive(Default)]
-struct Outbox(Mutex<Vec<(i32, RequestBody, Answered)>>);
+struct Outbox(Mutex<Vec<(i32, RequestBody, ResponseCallback)>>);
 
 impl Messenger for Outbox {
-    fn send(&self, to: &Address, request: RequestBody, answered: Answered) {
+    fn send(&self, to: &Address, request: RequestBody, answered: ResponseCallback) {
         let id = to.host.strip_prefix('n').and_then(|id| id.parse().ok());
         self.0.lock().push((id.expect("a host of the model"), request, answered));
     }
@@ -58,15 +58,15 @@ struct Host {
 
 struct Process {
     replica: Replica,
-    surroundings: Surroundings,
+    surroundings: QuorumChannels,
     outbox: Arc<Outbox>,
     /// Received requests that still await a response.
-    received: Vec<(i32, oneshot::Receiver<ResponseBody>, Answered)>,
+    received: Vec<(i32, oneshot::Receiver<ResponseBody>, ResponseCallback)>,
     /// ID of the current timer. Each iteration sets a new timer and invalidates the previous timer.
     timer: u64,
 }
 
-enum Happening {
+enum SimEvent {
     Wake(i32),
     /// A node's timer fires.
     Timer(i32, u64),
@@ -74,10 +74,10 @@ enum Happening {
         from: i32,
         to: i32,
         request: RequestBody,
-        answered: Answered,
+        answered: ResponseCallback,
     },
     Answer {
-        answered: Answered,
+        answered: ResponseCallback,
         outcome: Result<ResponseBody, SendFailure>,
     },
     Start(i32),
@@ -87,7 +87,7 @@ enum Happening {
 pub struct Hosts {
     hosts: BTreeMap<i32, Host>,
     clock: Arc<ManualClock>,
-    happenings: BTreeMap<(i64, u64), Happening>,
+    scheduled_events: BTreeMap<(i64, u64), SimEvent>,
     count: u64,
     /// Pairs of sender and receiver whose messages are lost.
     cut: BTreeSet<(i32, i32)>,
@@ -116,14 +116,14 @@ impl Hosts {
         let mut hosts = Self {
             hosts: ids.iter().map(host).collect(),
             clock,
-            happenings: BTreeMap::new(),
+            scheduled_events: BTreeMap::new(),
             count: 0,
             cut: BTreeSet::new(),
             delay_max_ms: 5,
             history: History::default(),
         };
         for id in ids {
-            hosts.schedule(dice.between(0, 1000), Happening::Start(id));
+            hosts.schedule(dice.between(0, 1000), SimEvent::Start(id));
         }
         hosts
     }
@@ -141,10 +141,12 @@ impl Hosts {
     /// Advances time and processes the events that become due.
     pub fn pass(&mut self, duration_ms: i64, dice: &Dice) {
         let end = self.now() + duration_ms;
-        while let Some(entry) = self.happenings.first_entry().filter(|entry| entry.key().0 <= end) {
-            let ((at, _), happening) = entry.remove_entry();
+        while let Some(entry) =
+            self.scheduled_events.first_entry().filter(|entry| entry.key().0 <= end)
+        {
+            let ((at, _), sim_event) = entry.remove_entry();
             self.advance_to(at);
-            self.happen(happening, dice);
+            self.handle_event(sim_event, dice);
         }
         self.advance_to(end);
     }
@@ -171,7 +173,7 @@ impl Hosts {
         if let Some(process) = &self.hosts[&id].process {
             let request = ControllerRequest { request: request(asked, dice), caller };
             process.surroundings.inbox.ask(request).expect("room");
-            self.schedule(0, Happening::Wake(id));
+            self.schedule(0, SimEvent::Wake(id));
         }
         answer
     }
@@ -194,7 +196,7 @@ impl Hosts {
             _ => {
                 if let Some(process) = &self.hosts[&id].process {
                     process.surroundings.inbox.stop();
-                    self.schedule(0, Happening::Wake(id));
+                    self.schedule(0, SimEvent::Wake(id));
                 }
             }
         }
@@ -264,28 +266,28 @@ impl Hosts {
         self.clock.advance(Duration::from_millis(passed));
     }
 
-    fn schedule(&mut self, delay_ms: i64, happening: Happening) {
+    fn schedule(&mut self, delay_ms: i64, sim_event: SimEvent) {
         self.count += 1;
-        self.happenings.insert((self.now() + delay_ms, self.count), happening);
+        self.scheduled_events.insert((self.now() + delay_ms, self.count), sim_event);
     }
 
-    fn happen(&mut self, happening: Happening, dice: &Dice) {
-        match happening {
-            Happening::Wake(id) => self.turn(id, dice),
-            Happening::Timer(id, number) => {
+    fn handle_event(&mut self, sim_event: SimEvent, dice: &Dice) {
+        match sim_event {
+            SimEvent::Wake(id) => self.turn(id, dice),
+            SimEvent::Timer(id, number) => {
                 let process = self.hosts.get(&id).and_then(|host| host.process.as_ref());
                 if process.is_some_and(|process| process.timer == number) {
                     self.turn(id, dice);
                 }
             }
-            Happening::Start(id) => self.start(id, dice),
-            Happening::Answer { answered, outcome } => answered(outcome),
-            Happening::Request { from, to, request, answered } => {
+            SimEvent::Start(id) => self.start(id, dice),
+            SimEvent::Answer { answered, outcome } => answered(outcome),
+            SimEvent::Request { from, to, request, answered } => {
                 let Some(process) = self.hosts.get_mut(&to).and_then(|host| host.process.as_mut())
                 else {
                     let outcome = Err(SendFailure::Refused);
-                    self.schedule(0, Happening::Answer { answered, outcome });
-                    return self.schedule(0, Happening::Wake(from));
+                    self.schedule(0, SimEvent::Answer { answered, outcome });
+                    return self.schedule(0, SimEvent::Wake(from));
                 };
                 let (answer, response) = oneshot::channel();
                 let version = *request.api_key().versions().end();
@@ -304,7 +306,7 @@ impl Hosts {
             return;
         }
         let outbox = Arc::<Outbox>::default();
-        let surroundings = Surroundings {
+        let surroundings = QuorumChannels {
             inbox: Arc::default(),
             state: Arc::new(watch::channel(QuorumState::default()).0),
             image: Arc::new(ArcSwap::from_pointee(MetadataImage::empty())),
@@ -368,14 +370,14 @@ impl Hosts {
         }
         let sleep = i64::try_from(process.replica.sleep().as_millis()).unwrap_or(i64::MAX);
         process.timer = self.count + 1;
-        self.schedule(sleep.max(1), Happening::Timer(id, self.count + 1));
+        self.schedule(sleep.max(1), SimEvent::Timer(id, self.count + 1));
         for (to, request, answered) in sent {
             if self.cut.contains(&(id, to)) {
                 self.lose(id, answered);
                 continue;
             }
             let delay_ms = self.delay_ms(dice);
-            self.schedule(delay_ms, Happening::Request { from: id, to, request, answered });
+            self.schedule(delay_ms, SimEvent::Request { from: id, to, request, answered });
         }
         for (to, answered, outcome) in answers {
             if self.cut.contains(&(id, to)) {
@@ -383,17 +385,17 @@ impl Hosts {
                 continue;
             }
             let delay_ms = self.delay_ms(dice);
-            self.schedule(delay_ms, Happening::Answer { answered, outcome });
-            self.schedule(delay_ms, Happening::Wake(to));
+            self.schedule(delay_ms, SimEvent::Answer { answered, outcome });
+            self.schedule(delay_ms, SimEvent::Wake(to));
         }
     }
 
     /// Drops a message, so that the request times out at its sender.
-    fn lose(&mut self, sender: i32, answered: Answered) {
+    fn lose(&mut self, sender: i32, answered: ResponseCallback) {
         let outcome = Err(SendFailure::Disconnected);
         let request_timeout_ms = Timeouts::default().request_ms;
-        self.schedule(request_timeout_ms, Happening::Answer { answered, outcome });
-        self.schedule(request_timeout_ms, Happening::Wake(sender));
+        self.schedule(request_timeout_ms, SimEvent::Answer { answered, outcome });
+        self.schedule(request_timeout_ms, SimEvent::Wake(sender));
     }
 
     /// Kills a process or cuts its host's power, and schedules a restart.
@@ -408,11 +410,11 @@ impl Hosts {
         for (to, _, answered) in process.into_iter().flat_map(|process| process.received) {
             self.schedule(
                 0,
-                Happening::Answer { answered, outcome: Err(SendFailure::Disconnected) },
+                SimEvent::Answer { answered, outcome: Err(SendFailure::Disconnected) },
             );
-            self.schedule(0, Happening::Wake(to));
+            self.schedule(0, SimEvent::Wake(to));
         }
-        self.schedule(dice.between(0, 4000), Happening::Start(id));
+        self.schedule(dice.between(0, 4000), SimEvent::Start(id));
     }
 
     fn delay_ms(&self, dice: &Dice) -> i64 {

@@ -68,8 +68,8 @@ fn controllers_agree_and_keep_their_word_under_faults() {
     for seed in seeds(SEEDS) {
         let _printed = Seed(seed);
         let (created, epochs) = run(seed);
-        topics = topics + created;
-        terms = terms + epochs;
+        topics += created;
+        terms += epochs;
     }
     println!("{topics} topics were created in {terms} epochs");
     assert!(topics > 0 && terms > 0);

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_replicas::fixture::replication::{FollowerFetch, LeaderAnswer};
+use ottla_replicas::fixture::replication::{FollowerFetch, LeaderResponse};
 use ottla_sim::Dice;
 
 /// The network address that stands for all controllers.
@@ -26,7 +26,7 @@ pub struct Exchange {
 #[derive(Clone, Debug)]
 pub enum Message {
     Fetch { leader: i32, exchange: Exchange },
-    Answer { exchange: Exchange, answer: LeaderAnswer },
+    Answer { exchange: Exchange, answer: LeaderResponse },
 }
 
 impl Message {

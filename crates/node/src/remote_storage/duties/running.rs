@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_log_store::{LogStore, Parts};
-use ottla_metadata::{MetadataDelta, MetadataImage, TopicFate};
+use ottla_metadata::{MetadataDelta, MetadataImage, TopicChangeKind};
 use ottla_object_store::ObjectStore;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -85,7 +85,7 @@ impl ControllerDuties {
             if (has_diskless || had_diskless) && !changes.is_empty() {
                 images.send_replace(Arc::clone(image));
             }
-            if changes.topics.values().any(|topic| topic.fate == TopicFate::Deleted) {
+            if changes.topics.values().any(|topic| topic.fate == TopicChangeKind::Deleted) {
                 topic_deleted.notify_one();
             }
             publish(image, delta);

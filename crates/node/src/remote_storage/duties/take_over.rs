@@ -76,7 +76,7 @@ struct Waiting {
     /// Time of the next attempt.
     due: Instant,
     /// The obstacle that was logged last.
-    told: Option<Obstacle>,
+    logged_obstacle: Option<Obstacle>,
     /// The reason why the last attempt failed.
     failure: Option<String>,
 }
@@ -126,7 +126,7 @@ impl TakeOvers {
             let image = Arc::clone(&images.borrow_and_update());
             if active == Some(self.node_id) {
                 self.follow(&image, earliest);
-                if self.has_takers(&image) {
+                if self.has_eligible_brokers(&image) {
                     self.step().await;
                 }
             } else {
@@ -179,7 +179,7 @@ impl TakeOvers {
                     },
                     partition: PartitionImage::clone(partition),
                     due,
-                    told: None,
+                    logged_obstacle: None,
                     failure: None,
                 });
                 self.waiting.insert((topic.id, *index), waiting);
@@ -189,7 +189,7 @@ impl TakeOvers {
 
     /// Returns false if partitions are due for failover but no broker is eligible. Only a new image
     /// can change that.
-    fn has_takers(&mut self, image: &MetadataImage) -> bool {
+    fn has_eligible_brokers(&mut self, image: &MetadataImage) -> bool {
         let now = Instant::now();
         let partitions = self.waiting.values().filter(|waiting| waiting.due <= now).count();
         let has_takers = image.brokers.values().any(|broker| may_take_over(broker));
@@ -281,7 +281,7 @@ impl Waiting {
         };
         self.failure =
             Some(if detail.is_empty() { reason.to_owned() } else { format!("{detail}: {reason}") });
-        if self.told.replace(obstacle) == Some(obstacle) {
+        if self.logged_obstacle.replace(obstacle) == Some(obstacle) {
             return;
         }
         tracing::warn!(

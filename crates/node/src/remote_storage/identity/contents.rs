@@ -10,7 +10,7 @@ use ottla_object_store::{StoreError, list_all};
 use super::history::{Relation, relation};
 use super::ownership::Claimant;
 use crate::remote_storage::images::{SNAPSHOTS, SnapshotObject, StoredImage};
-use crate::remote_storage::requests::in_time;
+use crate::remote_storage::requests::with_request_timeout;
 use crate::remote_storage::tiering::tiered_topics;
 
 /// The cluster that has written the objects of a bucket.
@@ -92,7 +92,7 @@ impl Claimant {
         let folders: Vec<String> =
             tiered_topics(image).map(|topic| format!("{}-{}/", topic.name, topic.id)).collect();
         for folder in folders {
-            if !in_time(store, &folder, store.list(&folder, None)).await?.is_empty() {
+            if !with_request_timeout(store, &folder, store.list(&folder, None)).await?.is_empty() {
                 return Ok(true);
             }
         }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ottla_object_store::{ObjectStore, StoreError};
 use serde_json::{Value, json};
 
-use crate::remote_storage::requests::in_time;
+use crate::remote_storage::requests::with_request_timeout;
 
 pub(crate) const IDENTITY: &str = "identity.json";
 
@@ -22,7 +22,7 @@ pub(crate) struct Identity {
 impl Identity {
     /// Reads the identity; `None` if the bucket has none. A damaged object is an error.
     pub(crate) async fn read(store: &dyn ObjectStore) -> Result<Option<Self>, StoreError> {
-        let bytes = match in_time(store, IDENTITY, store.get(IDENTITY)).await {
+        let bytes = match with_request_timeout(store, IDENTITY, store.get(IDENTITY)).await {
             Err(StoreError::NotFound { .. }) => return Ok(None),
             read => read?,
         };
@@ -34,7 +34,9 @@ impl Identity {
 
     /// Writes the identity unless the bucket has one. Only a read shows which identity the bucket has afterwards.
     pub(super) async fn create(&self, store: &dyn ObjectStore) -> Result<(), StoreError> {
-        match in_time(store, IDENTITY, store.put_if_absent(IDENTITY, self.encode())).await {
+        match with_request_timeout(store, IDENTITY, store.put_if_absent(IDENTITY, self.encode()))
+            .await
+        {
             Err(StoreError::AlreadyExists { .. }) => Ok(()),
             written => written,
         }

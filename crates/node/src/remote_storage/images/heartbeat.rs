@@ -11,7 +11,7 @@ use ottla_object_store::{ObjectStore, StoreError};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::remote_storage::requests::in_time;
+use crate::remote_storage::requests::with_request_timeout;
 
 const HEARTBEAT: &str = "heartbeat.json";
 
@@ -38,12 +38,13 @@ pub(super) async fn write(
     let interval = snapshot_interval.clamp(INTERVAL_MIN, INTERVAL_MAX);
     let object =
         json!({ "node_id": node_id, "time_ms": now_ms, "interval_s": interval.as_secs_f64() });
-    in_time(store, HEARTBEAT, store.put(HEARTBEAT, format!("{object}\n").into())).await?;
+    with_request_timeout(store, HEARTBEAT, store.put(HEARTBEAT, format!("{object}\n").into()))
+        .await?;
     Ok(interval)
 }
 
 pub(super) async fn delete(store: &dyn ObjectStore) -> Result<(), StoreError> {
-    in_time(store, HEARTBEAT, store.delete(HEARTBEAT)).await
+    with_request_timeout(store, HEARTBEAT, store.delete(HEARTBEAT)).await
 }
 
 /// Waits for the next heartbeat and returns its writer's node ID, or `None` if no heartbeat
@@ -70,7 +71,7 @@ pub(crate) async fn running_controller(
 
 /// Reads the heartbeat. A corrupt object is returned as `null`.
 async fn read(store: &dyn ObjectStore) -> Result<Option<Value>, StoreError> {
-    match in_time(store, HEARTBEAT, store.get(HEARTBEAT)).await {
+    match with_request_timeout(store, HEARTBEAT, store.get(HEARTBEAT)).await {
         Err(StoreError::NotFound { .. }) => Ok(None),
         read => Ok(Some(serde_json::from_slice(&read?).unwrap_or_default())),
     }

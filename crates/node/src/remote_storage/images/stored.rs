@@ -9,7 +9,7 @@ use ottla_object_store::{ObjectStore, StoreError, list_all};
 use ottla_wire::Uuid;
 
 use crate::metadata_log::snapshot_file::{self, SnapshotId};
-use crate::remote_storage::requests::in_time;
+use crate::remote_storage::requests::with_request_timeout;
 
 pub(crate) const IMAGES: &str = "metadata/";
 pub(crate) const SNAPSHOTS: &str = "snapshots/";
@@ -28,7 +28,7 @@ pub(crate) struct StoredImage {
 impl StoredImage {
     /// Lists the images of all clusters in the bucket, oldest first.
     pub(crate) async fn list(store: &dyn ObjectStore) -> Result<Vec<Self>, StoreError> {
-        let objects = in_time(store, IMAGES, list_all(store, IMAGES)).await?;
+        let objects = with_request_timeout(store, IMAGES, list_all(store, IMAGES)).await?;
         let mut images: Vec<Self> =
             objects.iter().filter_map(|object| Self::parse(&object.key)).collect();
         images.sort();
@@ -51,7 +51,7 @@ impl StoredImage {
     ) -> Result<Result<MetadataImage, String>, StoreError> {
         let key = self.key();
         let id = self.id;
-        let bytes = in_time(store, &key, store.get(&key)).await?;
+        let bytes = with_request_timeout(store, &key, store.get(&key)).await?;
         let decode = move || {
             let snapshot = snapshot_file::parse(bytes, id).map_err(|error| error.to_string())?;
             let timestamp_ms = snapshot.timestamp_ms;

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::stored::{IMAGES, StoredImage};
 use crate::metadata_log::snapshot_file::{self, SnapshotId};
-use crate::remote_storage::requests::in_time;
+use crate::remote_storage::requests::with_request_timeout;
 
 /// Number of images to retain. Older images are a fallback if the latest is corrupt.
 const KEPT: usize = 3;
@@ -87,10 +87,10 @@ impl Writer {
             .map_err(|error| WriteError::Encoding(error.to_string()))?;
         let pause = Duration::from_secs(bytes.len() as u64 / BYTES_PER_SECOND).max(PAUSE_MIN);
         let key = own.key();
-        in_time(store, &key, store.put(&key, bytes)).await?;
+        with_request_timeout(store, &key, store.put(&key, bytes)).await?;
         for old in older.iter().rev().skip(KEPT - 1) {
             let key = old.key();
-            in_time(store, &key, store.delete(&key)).await?;
+            with_request_timeout(store, &key, store.delete(&key)).await?;
         }
         self.written = Some(image);
         // A short interval may have cut earlier pauses short.
@@ -107,7 +107,7 @@ impl Writer {
         let mut images = StoredImage::list(store).await?;
         images.retain(|image| image.cluster_id == self.cluster_id);
         for key in images.iter().map(StoredImage::key) {
-            in_time(store, &key, store.delete(&key)).await?;
+            with_request_timeout(store, &key, store.delete(&key)).await?;
         }
         Ok(images.len())
     }

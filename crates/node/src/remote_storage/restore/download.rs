@@ -50,9 +50,9 @@ pub(super) struct Downloaded {
 }
 
 /// Why an attempt failed.
-enum Fault {
+enum DownloadError {
     /// Another attempt may succeed.
-    Passing(StoreError),
+    Retriable(StoreError),
     /// An object is damaged or missing.
     Damage(String),
     Other(Failure),
@@ -71,16 +71,16 @@ impl Source<'_> {
             let mut downloaded = Downloaded { log, ..Downloaded::default() };
             match self.attempt(partition, &mut downloaded).await {
                 Ok(()) => return Ok(downloaded),
-                Err(Fault::Passing(error)) if attempts < ATTEMPTS => {
+                Err(DownloadError::Retriable(error)) if attempts < ATTEMPTS => {
                     tracing::warn!(%partition, %error, "object storage request failed, will retry");
                 }
-                Err(Fault::Passing(error)) => return Err(error.into()),
-                Err(Fault::Damage(error)) => return Err(error.into()),
-                Err(Fault::Other(error)) => return Err(error),
+                Err(DownloadError::Retriable(error)) => return Err(error.into()),
+                Err(DownloadError::Damage(error)) => return Err(error.into()),
+                Err(DownloadError::Other(error)) => return Err(error),
             }
             tokio::time::sleep(RETRY_PAUSE).await;
             log = downloaded.log;
-            attempts = attempts + 1;
+            attempts += 1;
         }
     }
 
@@ -101,19 +101,24 @@ impl Source<'_> {
         self.lost.configs.topic(&partition.topic).is_some_and(|own| is_enabled(own))
     }
 
-    async fn attempt(&self, partition: &PartitionId, into: &mut Downloaded) -> Result<(), Fault> {
+    async fn attempt(
+        &self,
+        partition: &PartitionId,
+        into: &mut Downloaded,
+    ) -> Result<(), DownloadError> {
         let described = match self.folders.has_manifest(partition) {
-            Ok(true) => self.logs.describe(partition).await.map_err(Fault::from),
+            Ok(true) => self.logs.describe(partition).await.map_err(DownloadError::from),
             Ok(false) => Ok(None),
-            Err(key) => {
-                Err(Fault::Damage(format!("{} has lost its manifest", self.store.url(&key))))
-            }
+            Err(key) => Err(DownloadError::Damage(format!(
+                "{} has lost its manifest",
+                self.store.url(&key)
+            ))),
         };
-        into.snapshot = into.despite_damage(described)?.flatten();
+        into.snapshot = into.tolerate_damage(described)?.flatten();
         if let Some(log) = into.log.as_mut().filter(|_| into.snapshot.is_some()) {
             // If an object is damaged, the log keeps the records that precede it.
             let rebuilt = self.logs.rebuild(partition, log).await;
-            into.snapshot = into.despite_damage(rebuilt)?.flatten().or(into.snapshot.take());
+            into.snapshot = into.tolerate_damage(rebuilt)?.flatten().or(into.snapshot.take());
             let missing = self.logs.missing_journal_object(partition);
             into.damaged.extend(missing.map(|url| {
                 format!("{url} does not exist, and may have held the last records of {partition}")
@@ -126,10 +131,12 @@ impl Source<'_> {
         }
         // A damaged list does not stop the restore, because each segment has a manifest that describes it.
         let known = match into.snapshot {
-            Some(_) => match self.logs.remote_segments(partition).await.map_err(Fault::from) {
-                Err(Fault::Damage(_)) => None,
-                listed => Some(listed?),
-            },
+            Some(_) => {
+                match self.logs.remote_segments(partition).await.map_err(DownloadError::from) {
+                    Err(DownloadError::Damage(_)) => None,
+                    listed => Some(listed?),
+                }
+            }
             None => None,
         };
         let described = known.as_deref().unwrap_or_default();
@@ -140,7 +147,7 @@ impl Source<'_> {
             }
             into.damaged.extend(into.segments.damaged.iter().map(ToString::to_string));
             let adopted = self.adopt(partition, into).await;
-            into.despite_damage(adopted)?;
+            into.tolerate_damage(adopted)?;
             self.note_gaps(partition, into);
         }
         Ok(())
@@ -185,7 +192,11 @@ impl Source<'_> {
 
     /// Restarts the log after the latest leader's last remote segment, if that segment extends past
     /// the log end offset.
-    async fn adopt(&self, partition: &PartitionId, into: &mut Downloaded) -> Result<(), Fault> {
+    async fn adopt(
+        &self,
+        partition: &PartitionId,
+        into: &mut Downloaded,
+    ) -> Result<(), DownloadError> {
         let segments = into.segments.whole.iter().map(|found| &found.segment);
         let last = segments.max_by_key(|segment| (last_epoch(segment), segment.end_offset));
         let (Some(log), Some(last)) = (&mut into.log, last) else { return Ok(()) };
@@ -196,9 +207,9 @@ impl Source<'_> {
         log.start_after_remote(&part, self.now_ms).map_err(|error| match error {
             ottla_log::Error::Corrupt { .. } => {
                 let [_, indexes, _] = partition.object_keys(last);
-                Fault::Damage(format!("cannot read {}: {error}", self.store.url(&indexes)))
+                DownloadError::Damage(format!("cannot read {}: {error}", self.store.url(&indexes)))
             }
-            error => Fault::Other(error.into()),
+            error => DownloadError::Other(error.into()),
         })
     }
 
@@ -234,9 +245,12 @@ impl Downloaded {
     }
 
     /// Records damage and propagates any other error.
-    fn despite_damage<T>(&mut self, read: Result<T, impl Into<Fault>>) -> Result<Option<T>, Fault> {
+    fn tolerate_damage<T>(
+        &mut self,
+        read: Result<T, impl Into<DownloadError>>,
+    ) -> Result<Option<T>, DownloadError> {
         match read.map_err(Into::into) {
-            Err(Fault::Damage(sentence)) => {
+            Err(DownloadError::Damage(sentence)) => {
                 self.damaged.push(sentence);
                 Ok(None)
             }
@@ -249,17 +263,17 @@ fn last_epoch(segment: &RemoteSegment) -> Option<i32> {
     segment.leader_epochs.last().map(|last| last.leader_epoch)
 }
 
-impl From<StoreError> for Fault {
+impl From<StoreError> for DownloadError {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::NotFound { .. } => Self::Damage(error.to_string()),
-            StoreError::Failed { .. } => Self::Passing(error),
+            StoreError::Failed { .. } => Self::Retriable(error),
             error => Self::Other(error.into()),
         }
     }
 }
 
-impl From<ottla_log_store::Error> for Fault {
+impl From<ottla_log_store::Error> for DownloadError {
     fn from(error: ottla_log_store::Error) -> Self {
         match error {
             ottla_log_store::Error::Store(error) => error.into(),
@@ -269,7 +283,7 @@ impl From<ottla_log_store::Error> for Fault {
     }
 }
 
-impl From<ottla_remote_log::Error> for Fault {
+impl From<ottla_remote_log::Error> for DownloadError {
     fn from(error: ottla_remote_log::Error) -> Self {
         match error {
             ottla_remote_log::Error::Store(error) => error.into(),

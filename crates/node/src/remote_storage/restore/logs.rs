@@ -156,7 +156,7 @@ impl<'a> Logs<'a> {
                 self.coordinators.insert(partition.partition, (log, directory));
                 return Ok(());
             }
-            _ => self.meet_groups(&mut log)?,
+            _ => self.reconcile_group_offsets(&mut log)?,
         }
         directory.close(log.log, log.now_ms)
     }
@@ -176,7 +176,7 @@ impl<'a> Logs<'a> {
     }
 
     /// Ensures that no committed offset is beyond the log end offset.
-    fn meet_groups(&mut self, restored: &mut RestoredLog) -> Result<(), Failure> {
+    fn reconcile_group_offsets(&mut self, restored: &mut RestoredLog) -> Result<(), Failure> {
         let name = restored.log.partition().clone();
         let log = &mut restored.log;
         let highest = self.offsets.highest(&name).unwrap_or(0);

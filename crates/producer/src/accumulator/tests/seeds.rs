@@ -11,14 +11,14 @@ use ottla_wire::records::{Batch, RECORDS_BYTES_MAX};
 
 use super::*;
 use crate::delivery::{BatchResult, Delivery};
-use crate::judge::{Facts, Verdict, is_unwritten, judge};
+use crate::judge::{BatchContext, Verdict, is_unwritten, judge};
 
 const SEEDS: std::ops::Range<u64> = 0..2_000;
 const STEPS: u32 = 400;
 const NODES: i32 = 2;
 const REQUESTS_MAX: usize = 5;
 /// Number of steps within which all batches must complete after the faults stop.
-const PATIENCE: u32 = 2_000;
+const RECOVERY_STEPS_MAX: u32 = 2_000;
 
 /// A batch in the log.
 struct Written {
@@ -151,7 +151,7 @@ impl Run {
             return;
         };
         batch.may_be_written |= code.is_error() && !is_unwritten(code);
-        let facts = Facts {
+        let facts = BatchContext {
             code,
             record_count: 1,
             retries_left: !batch.outcome.is_settled(),
@@ -164,7 +164,7 @@ impl Run {
                 batch.outcome.settle(BatchResult::Appended { base_offset: 0, append_time: None });
             }
             Verdict::Again => self.send_again(batch),
-            Verdict::AgainUnderNewEpoch => {
+            Verdict::RetryWithNewEpoch => {
                 self.accumulator.sequences_differ(&batch.partition);
                 self.send_again(batch);
             }
@@ -244,7 +244,7 @@ impl Run {
     /// Runs without faults until all batches have completed.
     fn finish(&mut self) {
         self.known_leader = self.leader;
-        for _ in 0..PATIENCE {
+        for _ in 0..RECOVERY_STEPS_MAX {
             if self.accumulator.is_empty() {
                 return;
             }

@@ -242,7 +242,7 @@ fn error_codes_are_retried_abort_or_end_the_producer() {
 }
 
 #[test]
-fn calls_in_the_wrong_state_fail_with_kafkas_words() {
+fn calls_in_the_wrong_state_return_kafkas_error_messages() {
     let mut bench = Bench::new(1);
     let refused = "TransactionalId id: Invalid transition attempted from state";
     assert_eq!(

@@ -117,7 +117,7 @@ mod tests {
     use super::Documents;
 
     #[test]
-    fn reference_leads_to_uris_anchors_and_places() {
+    fn references_resolve_uris_anchors_and_pointers() {
         let root = json!({
             "$id": "http://example.com/root.json",
             "definitions": {

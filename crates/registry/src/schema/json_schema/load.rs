@@ -338,7 +338,7 @@ impl<'r> Loader<'r> {
         }
         if has(OBJECT) && !typed.contains(&"object") {
             let rules = self.object(schema)?;
-            if !(self.latest() && says_nothing(schema)) {
+            if !(self.latest() && has_no_constraints(schema)) {
                 parts.push(Kind::Object(Box::new(rules)));
             }
         }
@@ -394,7 +394,7 @@ impl<'r> Loader<'r> {
 
 /// Returns true if the object keywords impose no constraints. Newer drafts treat such a schema as
 /// empty.
-fn says_nothing(schema: &Map<String, Value>) -> bool {
+fn has_no_constraints(schema: &Map<String, Value>) -> bool {
     let empty = |value: &Value| value.as_object().is_some_and(Map::is_empty);
     OBJECT.iter().all(|(keyword, _, _)| match (*keyword, schema.get(*keyword)) {
         (_, None) => true,

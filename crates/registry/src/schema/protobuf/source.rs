@@ -8,7 +8,7 @@
 //! - [`describe`]: converts a file descriptor
 //! - [`write`]: prints the text that the registry stores
 //! - [`names`]: name resolution
-//! - [`normal`]: normalization
+//! - [`normal`]: normalizes a schema
 
 pub(super) mod describe;
 pub(crate) mod names;

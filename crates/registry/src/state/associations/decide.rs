@@ -39,12 +39,12 @@ pub struct Associated {
 }
 
 /// A working copy of the registry, with entries applied that have not been written yet.
-struct Ahead {
+struct WorkingCopy {
     registry: Registry,
     entries: Vec<Entry>,
 }
 
-impl Ahead {
+impl WorkingCopy {
     fn of(registry: &Registry) -> Self {
         Self { registry: registry.clone(), entries: Vec::new() }
     }
@@ -119,23 +119,23 @@ impl Registry {
             resource_type: request.resource_type.clone().unwrap_or_default(),
             associations: Vec::new(),
         };
-        let mut ahead = Ahead::of(self);
+        let mut working_copy = WorkingCopy::of(self);
         for change in &changes {
             let registered = match &change.wanted.schema {
-                Some(schema) => Some(register(&mut ahead, &change.subject, schema)?),
+                Some(schema) => Some(register(&mut working_copy, &change.subject, schema)?),
                 None => None,
             };
             if change.is_same {
                 continue;
             }
             let association = change.outcome(&request);
-            ahead.add(vec![Entry::Association {
+            working_copy.add(vec![Entry::Association {
                 key: association.key(),
                 value: Some(association.clone()),
             }]);
             response.associations.push(Associated { association, registered });
         }
-        Ok((response, ahead.entries))
+        Ok((response, working_copy.entries))
     }
 
     /// Deletes a resource's associations. With `cascade`, also deletes the subjects of strong
@@ -160,19 +160,19 @@ impl Registry {
                 return Err(refusals::frozen(&association.association_type, &association.subject));
             }
         }
-        let mut ahead = Ahead::of(self);
+        let mut working_copy = WorkingCopy::of(self);
         for association in found {
-            ahead.add(vec![Entry::Association { key: association.key(), value: None }]);
+            working_copy.add(vec![Entry::Association { key: association.key(), value: None }]);
             let subject = Subject::parse(&association.subject);
             let imports = self.mode_in_scope(Some(&subject)) == Mode::Import;
             if cascade && association.lifecycle == Lifecycle::Strong && !imports {
                 for permanent in [false, true] {
                     let subject = subject.clone();
-                    ahead.carry_out(Request::DeleteSubject { subject, permanent })?;
+                    working_copy.carry_out(Request::DeleteSubject { subject, permanent })?;
                 }
             }
         }
-        Ok(if dry_run { Vec::new() } else { ahead.entries })
+        Ok(if dry_run { Vec::new() } else { working_copy.entries })
     }
 
     /// Decides a batch of operations on one resource. Either all of them are accepted or none is.
@@ -196,7 +196,7 @@ impl Registry {
         if request.operations.is_empty() {
             return Err(invalid("associations", "cannot be null or empty"));
         }
-        let mut ahead = Ahead::of(self);
+        let mut working_copy = WorkingCopy::of(self);
         let mut registered: BTreeMap<String, (Subject, i32)> = BTreeMap::new();
         let mut operations = request.operations.into_iter().peekable();
         while let Some(operation) = operations.next() {
@@ -205,9 +205,9 @@ impl Registry {
                 Operation::Create(first) | Operation::Upsert(first) => first,
                 Operation::Delete { association_type: kind, cascade } => {
                     let filter = common.existing(Some(&association_type(kind)?));
-                    if !ahead.registry.associations(&filter).is_empty() {
-                        let entries = ahead.registry.dissociate(&filter, cascade, false)?;
-                        ahead.add(entries);
+                    if !working_copy.registry.associations(&filter).is_empty() {
+                        let entries = working_copy.registry.dissociate(&filter, cascade, false)?;
+                        working_copy.add(entries);
                     }
                     continue;
                 }
@@ -226,8 +226,8 @@ impl Registry {
             }
             let part = AssociationsRequest { associations, ..common.clone() };
             let (response, entries) =
-                ahead.registry.decide_associations(context, part, is_create, dry_run)?;
-            ahead.add(entries);
+                working_copy.registry.decide_associations(context, part, is_create, dry_run)?;
+            working_copy.add(entries);
             for associated in response.associations {
                 if let Some(version) = associated.registered {
                     registered.insert(associated.association.association_type, version);
@@ -235,10 +235,12 @@ impl Registry {
             }
         }
         let associations =
-            ahead.registry.associations(&common.existing(None)).into_iter().map(|association| {
-                let registered = registered.remove(&association.association_type);
-                Associated { association: association.clone(), registered }
-            });
+            working_copy.registry.associations(&common.existing(None)).into_iter().map(
+                |association| {
+                    let registered = registered.remove(&association.association_type);
+                    Associated { association: association.clone(), registered }
+                },
+            );
         let response = AssociationsResponse {
             associations: if dry_run { Vec::new() } else { associations.collect() },
             resource_name: common.resource_name,
@@ -246,7 +248,7 @@ impl Registry {
             resource_id: common.resource_id,
             resource_type: super::request::TOPIC.to_owned(),
         };
-        Ok((response, if dry_run { Vec::new() } else { ahead.entries }))
+        Ok((response, if dry_run { Vec::new() } else { working_copy.entries }))
     }
 
     /// Validates a requested association against the resource's existing association of the same
@@ -475,18 +477,18 @@ fn guid(resource_id: &str, association_type: &str) -> String {
 
 /// Registers a schema, and returns its subject and version.
 fn register(
-    ahead: &mut Ahead,
+    working_copy: &mut WorkingCopy,
     subject: &Subject,
     schema: &SchemaRequest,
 ) -> Result<(Subject, i32), RequestError> {
-    let found = ahead.registry.compatibility(subject, schema.clone(), None)?;
+    let found = working_copy.registry.compatibility(subject, schema.clone(), None)?;
     if !found.is_empty() {
         return Err(refusals::incompatible(&found));
     }
     let subject = subject.clone();
     let schema = schema.clone();
     let request = Request::Register { subject: subject.clone(), schema, id: None, version: None };
-    match ahead.carry_out(request)? {
+    match working_copy.carry_out(request)? {
         Response::Registered { version, .. } => Ok((subject, version)),
         _ => unreachable!("a registration is answered with its version"),
     }

@@ -196,7 +196,7 @@ impl Cluster<'_> {
 
     fn heal(&mut self) {
         self.world.store.set_faults(Faults::default());
-        self.world.store.go_away(std::time::Duration::ZERO);
+        self.world.store.start_outage(std::time::Duration::ZERO);
         *self.world.topic.failure_one_in.lock() = 0;
     }
 

@@ -37,7 +37,7 @@ pub struct Cluster<'a> {
     pub history: History,
     pub seen: &'a mut Seen,
     /// Whether to print the state before each step.
-    pub is_told: bool,
+    pub is_verbose: bool,
     allows_unclean: bool,
     producers: i64,
 }
@@ -68,7 +68,7 @@ impl<'a> Cluster<'a> {
         world.store.set_faults(Faults {
             delay_max: Duration::from_millis(dice.pick(&[0, 300, 2000])),
             lost_request: one_in * 2,
-            lost_answer: one_in * 2,
+            lost_response: one_in * 2,
             late: one_in * 2,
             repeated: one_in,
             late_max: Duration::from_secs(dice.pick(&[5, 900])),
@@ -84,7 +84,7 @@ impl<'a> Cluster<'a> {
             epoch: -1,
             history,
             seen,
-            is_told: false,
+            is_verbose: false,
             allows_unclean,
             producers: 0,
         };
@@ -95,7 +95,7 @@ impl<'a> Cluster<'a> {
     pub async fn step(&mut self) {
         let any = self.dice.below(3) as usize;
         let choice = self.dice.below(100);
-        if self.is_told {
+        if self.is_verbose {
             self.tell(any, choice);
         }
         match choice {
@@ -115,7 +115,7 @@ impl<'a> Cluster<'a> {
             95 => self.brokers[any].node.disk.stop_after(self.dice.below(40)),
             96 if self.dice.one_in(2) => self.delete_records(any),
             97 if self.dice.one_in(3) => {
-                self.world.store.go_away(HOUR * self.dice.pick(&[1, 2, 3]))
+                self.world.store.start_outage(HOUR * self.dice.pick(&[1, 2, 3]))
             }
             _ => pass(HOUR * self.dice.pick(&[1, 20, 100]) / 60).await,
         }

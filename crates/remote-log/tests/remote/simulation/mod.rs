@@ -40,7 +40,7 @@ fn no_record_is_lost_doubled_or_reordered_and_no_object_is_left() {
             tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
         runtime.unwrap().block_on(async {
             let mut cluster = Cluster::new(seed, &mut seen);
-            cluster.is_told = seeds(SEEDS).count() == 1;
+            cluster.is_verbose = seeds(SEEDS).count() == 1;
             for _ in 0..STEPS {
                 cluster.step().await;
             }

@@ -118,7 +118,7 @@ async fn shutdown_right_after_the_end_of_tiering_writes_the_snapshot_first() {
 #[tokio::test(start_paused = true)]
 async fn failing_jobs_are_listed_until_the_store_is_back() {
     let host = Host::tiered().await;
-    host.bucket.store.go_away(OUTAGE);
+    host.bucket.store.start_outage(OUTAGE);
     host.append();
     sleep(OUTAGE / 2).await;
     assert_eq!(host.failing_jobs(), ["journal-upload", "partition-snapshot"]);
@@ -126,7 +126,7 @@ async fn failing_jobs_are_listed_until_the_store_is_back() {
     assert_eq!(host.failing_jobs(), [""; 0]);
 
     let tiered = Host::new(&TIERED);
-    tiered.bucket.store.go_away(OUTAGE);
+    tiered.bucket.store.start_outage(OUTAGE);
     tiered.produce(30).await;
     sleep(OUTAGE / 2).await;
     assert!(tiered.failing_jobs().contains(&"remote-copy"));

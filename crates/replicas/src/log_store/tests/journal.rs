@@ -16,7 +16,7 @@ use crate::{Until, Waiter};
 async fn nothing_is_acknowledged_or_read_before_the_store_has_it() {
     let host = Host::new(&DISKLESS);
     host.produce(1).await;
-    host.bucket.store.go_away(OUTAGE);
+    host.bucket.store.start_outage(OUTAGE);
     let appended = host.append();
     sleep(OUTAGE / 2).await;
     for acks in [1, -1] {
@@ -45,7 +45,7 @@ async fn journal_wakes_acks_1_while_the_high_watermark_waits_for_followers() {
 async fn producers_are_slowed_and_then_refused_while_the_store_is_away() {
     let host = Host::new(&DISKLESS);
     host.served().await;
-    host.bucket.store.go_away(OUTAGE);
+    host.bucket.store.start_outage(OUTAGE);
     let large = batch(&[&"x".repeat(1_000_000)]);
     let send = || host.partition.append(large.clone(), append(0)).map_err(|failure| failure.code);
     let refusal = (0..200).find_map(|_| send().err());
@@ -80,7 +80,7 @@ async fn deletion_of_records_is_answered_once_a_take_over_keeps_it() {
 async fn switch_on_acknowledges_by_the_disk_until_the_store_has_caught_up() {
     let mut host = Host::new(&[]);
     host.produce(3).await;
-    host.bucket.store.go_away(OUTAGE);
+    host.bucket.store.start_outage(OUTAGE);
     host.fixture.apply([config("t", DISKLESS_ENABLE, Some("true"))]);
     sleep(OUTAGE / 2).await;
     assert_eq!(host.partition.is_acknowledged(&host.append(), -1), Ok(true));
@@ -98,7 +98,7 @@ async fn switch_on_acknowledges_by_the_disk_until_the_store_has_caught_up() {
 async fn switch_off_releases_waiters_with_the_next_epoch_and_needs_no_store() {
     let mut host = Host::new(&DISKLESS);
     host.produce(1).await;
-    host.bucket.store.go_away(OUTAGE);
+    host.bucket.store.start_outage(OUTAGE);
     let appended = host.append();
     host.fixture.apply([config("t", DISKLESS_ENABLE, Some("false"))]);
     sleep(OUTAGE / 4).await;
@@ -115,7 +115,7 @@ async fn records_between_off_and_on_outlast_the_old_claim() {
     host.produce(2).await;
     host.switch_off();
     host.produce(2).await;
-    host.bucket.store.go_away(OUTAGE);
+    host.bucket.store.start_outage(OUTAGE);
     host.fixture.apply([config("t", DISKLESS_ENABLE, Some("true"))]);
     let host = host.restart().await;
     host.served().await;

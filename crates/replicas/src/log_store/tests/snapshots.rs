@@ -14,7 +14,7 @@ const SNAPSHOTS: [(&str, &str); 1] = [(SNAPSHOT_ENABLE, "true")];
 const INTERVAL: Duration = Duration::from_secs(61);
 
 #[tokio::test(start_paused = true)]
-async fn changes_reach_the_store_within_the_interval_and_rest_costs_nothing() {
+async fn changes_are_uploaded_within_the_interval_and_idle_logs_cost_nothing() {
     let host = Host::new(&SNAPSHOTS);
     sleep(10 * INTERVAL).await;
     assert_eq!(host.bucket.store.requests(), 0, "the partition is empty");
@@ -46,7 +46,7 @@ async fn key_of_the_topic_starts_and_ends_snapshots() {
 #[tokio::test(start_paused = true)]
 async fn outage_shows_as_lag_and_holds_no_producer_up() {
     let host = Host::new(&SNAPSHOTS);
-    host.bucket.store.go_away(OUTAGE);
+    host.bucket.store.start_outage(OUTAGE);
     assert_eq!(host.partition.is_acknowledged(&host.append(), -1), Ok(true));
     until(|| host.report().snapshot_lag > OUTAGE / 2).await;
     until(|| host.report().snapshot_lag.is_zero()).await;
@@ -79,7 +79,7 @@ async fn snapshots_catch_up_before_a_handover() {
 async fn orderly_stop_does_not_wait_for_a_store_that_is_away() {
     let host = Host::new(&SNAPSHOTS);
     let begun = Instant::now();
-    host.bucket.store.go_away(OUTAGE);
+    host.bucket.store.start_outage(OUTAGE);
     host.append();
     host.fixture.partitions().write_last_snapshots().await;
     host.fixture.partitions().stop_remote_storage().await;

@@ -57,7 +57,7 @@ const REFUSED: [Option<ErrorCode>; 6] = [Some(ErrorCode::NotLeaderOrFollower); 6
 async fn empty_disk_serves_nothing_until_it_has_all_and_then_reports_its_recovery() {
     let host = Host::new(&DISKLESS);
     host.produce(3).await;
-    host.bucket.store.go_away(OUTAGE);
+    host.bucket.store.start_outage(OUTAGE);
     let next = host.successor(MemoryDisk::new(2), &[]);
     sleep(OUTAGE / 2).await;
     assert_eq!((errors(&next.partition), next.report().taking_over), (REFUSED, 1));
@@ -132,7 +132,7 @@ async fn take_over_ends_although_the_key_is_turned_off() {
     for is_off_before in [false, true] {
         let host = Host::new(&DISKLESS);
         host.produce(3).await;
-        host.bucket.store.go_away(OUTAGE);
+        host.bucket.store.start_outage(OUTAGE);
         let off = is_off_before.then(|| config("t", DISKLESS_ENABLE, None));
         let mut next = host.successor(MemoryDisk::new(2), off.as_slice());
         sleep(OUTAGE / 2).await;
@@ -167,7 +167,7 @@ async fn empty_leader_leaves_remote_segments_alone() {
     host.fixture.partitions().stop_remote_storage().await;
     let segments = || host.bucket.catalogue.segment_count(&host.partition.remote_id());
     let before = segments();
-    host.bucket.store.go_away(OUTAGE);
+    host.bucket.store.start_outage(OUTAGE);
     let next = host.successor(MemoryDisk::new(2), &[]);
     sleep(OUTAGE / 2).await;
     assert_eq!(next.partition.remote_duty(), None);
@@ -184,7 +184,7 @@ async fn acknowledged_records_outlast_leaders_on_a_store_that_fails() {
     let delay_max = OUTAGE / 10_000;
     let late_max = OUTAGE / 100;
     let faults =
-        Faults { delay_max, lost_request: 9, lost_answer: 9, late: 9, repeated: 9, late_max };
+        Faults { delay_max, lost_request: 9, lost_response: 9, late: 9, repeated: 9, late_max };
     host.bucket.store.set_faults(faults);
     let mut former = Vec::new();
     for round in 0..10 {

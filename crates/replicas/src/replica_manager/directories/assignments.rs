@@ -14,7 +14,7 @@ use ottla_wire::messages::assign_replicas_to_dirs_request::{
 use parking_lot::Mutex;
 
 use super::lost::{Candidacy, candidacy, stays_lost};
-use super::states::DirectoryNews;
+use super::states::DirectoryEvent;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
 
@@ -79,7 +79,7 @@ impl ReplicaManager {
         waiting.insert(replica, directory);
         drop(waiting);
         if was_empty {
-            self.states.notify(DirectoryNews::Assignments);
+            self.states.notify(DirectoryEvent::Assignments);
         }
     }
 

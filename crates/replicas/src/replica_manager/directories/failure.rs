@@ -4,19 +4,19 @@
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
-use super::states::DirectoryNews;
+use super::states::DirectoryEvent;
 use crate::replica_manager::failed_logs::FailedLog;
 use crate::replica_manager::{ReplicaManager, ReplicaState, TopicReplicas};
 
 impl ReplicaManager {
     /// Takes the receiver for log directory events. Returns `None` if it has already been taken.
-    pub fn directory_news(&self) -> Option<Receiver<DirectoryNews>> {
-        self.states.take_news()
+    pub fn directory_events(&self) -> Option<Receiver<DirectoryEvent>> {
+        self.states.take_event_receiver()
     }
 
     /// Tells the event thread to stop.
-    pub fn stop_directory_news(&self) {
-        self.states.notify(DirectoryNews::Stop);
+    pub fn stop_directory_events(&self) {
+        self.states.notify(DirectoryEvent::Stop);
     }
 
     /// Takes all partitions in a directory offline and returns their number. Their requests fail

@@ -16,7 +16,7 @@ mod states;
 
 pub use assignments::assignment_request;
 pub use placement::{DirectorySettings, Placement};
-pub use states::DirectoryNews;
+pub use states::DirectoryEvent;
 
 pub(in crate::replica_manager) use assignments::Assignments;
 pub(in crate::replica_manager) use placement::RequestedDirectories;

@@ -14,7 +14,7 @@ use ottla_metadata::image::directory;
 use ottla_wire::Uuid;
 use parking_lot::Mutex;
 
-use super::DirectoryNews;
+use super::DirectoryEvent;
 use crate::replica_manager::ReplicaManager;
 
 /// The policy for placing new logs (`ottla.log.dir.placement`).
@@ -104,7 +104,9 @@ impl ReplicaManager {
         match named {
             Some(named) if is_online(&named) => return vec![named],
             Some(_) => return Vec::new(),
-            None if some_offline && self.may_lie_elsewhere(assigned) => return Vec::new(),
+            None if some_offline && self.may_be_in_offline_directory(assigned) => {
+                return Vec::new();
+            }
             None => {}
         }
         let mut places: Vec<usize> = (0..self.directories.len()).filter(is_online).collect();
@@ -121,7 +123,7 @@ impl ReplicaManager {
     /// Returns true if a log without a known directory may be in an offline directory. That is
     /// impossible for a log that has never been placed, but during startup the broker cannot tell
     /// whether it was.
-    fn may_lie_elsewhere(&self, assigned: Option<Uuid>) -> bool {
+    fn may_be_in_offline_directory(&self, assigned: Option<Uuid>) -> bool {
         assigned != Some(directory::UNASSIGNED) || !self.is_caught_up()
     }
 
@@ -145,9 +147,9 @@ impl ReplicaManager {
 
     /// Cordons the listed directories and reports the change to the controller.
     pub(crate) fn cordon(&self, cordoned: &[String]) {
-        let is_meant = |directory: usize| cordons(cordoned, &self.directories[directory].name);
-        if self.states.cordon(is_meant) {
-            self.states.notify(DirectoryNews::Cordoned);
+        let should_cordon = |directory: usize| cordons(cordoned, &self.directories[directory].name);
+        if self.states.cordon(should_cordon) {
+            self.states.notify(DirectoryEvent::Cordoned);
         }
     }
 

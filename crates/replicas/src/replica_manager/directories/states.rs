@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 /// An event for the node's log directory thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DirectoryNews {
+pub enum DirectoryEvent {
     /// A directory has failed. Sent at most once per directory.
     Failed(usize),
     /// There are assignments to report to the controller. Not sent again until it has accepted
@@ -40,8 +40,8 @@ struct State {
 pub(crate) struct DirectoryStates {
     disk: Arc<dyn Disk>,
     states: Vec<State>,
-    news: Sender<DirectoryNews>,
-    waiting: Mutex<Option<Receiver<DirectoryNews>>>,
+    news: Sender<DirectoryEvent>,
+    waiting: Mutex<Option<Receiver<DirectoryEvent>>>,
 }
 
 /// A guard that counts one log toward its directory's total until it is released.
@@ -68,11 +68,13 @@ impl DirectoryStates {
     }
 
     /// Takes the event receiver. Returns `None` if it has already been taken.
-    pub(in crate::replica_manager) fn take_news(&self) -> Option<Receiver<DirectoryNews>> {
+    pub(in crate::replica_manager) fn take_event_receiver(
+        &self,
+    ) -> Option<Receiver<DirectoryEvent>> {
         self.waiting.lock().take()
     }
 
-    pub(in crate::replica_manager) fn notify(&self, news: DirectoryNews) {
+    pub(in crate::replica_manager) fn notify(&self, news: DirectoryEvent) {
         if self.news.send(news).is_err() {
             // The node is shutting down, and the event thread has exited.
             tracing::debug!(?news, "log directory event dropped: the node is shutting down");
@@ -83,7 +85,7 @@ impl DirectoryStates {
     pub(crate) fn report(&self, directory: usize, error: &Error) {
         // A log that has moved may still fail on the disk that it came from.
         let directory = error.path().and_then(|path| self.holder(path)).unwrap_or(directory);
-        if error.blames_disk() || (error.blames_name() && self.is_gone(directory)) {
+        if error.is_disk_failure() || (error.is_path_error() && self.is_gone(directory)) {
             self.fail(directory, error);
         }
     }
@@ -109,7 +111,7 @@ impl DirectoryStates {
                 "the log directory has failed: its partitions are going offline; hint: check \
                  the disk, then restart the node"
             );
-            self.notify(DirectoryNews::Failed(directory));
+            self.notify(DirectoryEvent::Failed(directory));
         }
     }
 
@@ -123,12 +125,12 @@ impl DirectoryStates {
         self.states[directory].is_cordoned.load(Ordering::Acquire)
     }
 
-    /// Cordons exactly the directories for which `is_meant` returns true. Returns true if anything
+    /// Cordons exactly the directories for which `should_cordon` returns true. Returns true if anything
     /// changed.
-    pub(in crate::replica_manager) fn cordon(&self, is_meant: impl Fn(usize) -> bool) -> bool {
+    pub(in crate::replica_manager) fn cordon(&self, should_cordon: impl Fn(usize) -> bool) -> bool {
         let mut has_changed = false;
         for (directory, state) in self.states.iter().enumerate() {
-            let cordoned = is_meant(directory);
+            let cordoned = should_cordon(directory);
             has_changed |= state.is_cordoned.swap(cordoned, Ordering::AcqRel) != cordoned;
         }
         has_changed
@@ -199,7 +201,7 @@ mod tests {
     #[test]
     fn broken_disks_fail_their_directory_once_and_full_ones_never() {
         let states = states();
-        let news = states.take_news().expect("taken for the first time");
+        let news = states.take_event_receiver().expect("taken for the first time");
         states.report(0, &error("/a/t-0/0.log", 28));
         states.report(0, &error("/a/t-0/0.log", 2));
         assert!(!states.is_offline(0), "the directory is there");
@@ -210,7 +212,7 @@ mod tests {
         assert!(states.is_offline(0) && states.is_offline(1), "there is no /b");
         assert_eq!(states.offline_count(), 2);
         let events: Vec<_> = news.try_iter().collect();
-        assert_eq!(events, [DirectoryNews::Failed(0), DirectoryNews::Failed(1)]);
+        assert_eq!(events, [DirectoryEvent::Failed(0), DirectoryEvent::Failed(1)]);
     }
 
     #[test]

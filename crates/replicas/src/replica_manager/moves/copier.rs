@@ -17,7 +17,7 @@ use ottla_world::Clock;
 use parking_lot::Mutex;
 
 use crate::cleaner::Throttle;
-use crate::partition::{CleaningTurn, Copied, CopyFailure, Partition, Promoted};
+use crate::partition::{CleaningGuard, Copied, CopyFailure, Partition, Promoted};
 use crate::replica_manager::ReplicaManager;
 
 /// Number of bytes copied per step.
@@ -111,7 +111,7 @@ impl Shared {
 
     /// Waits for the compaction lock. Returns `None` if the log is gone or the threads are
     /// stopping.
-    fn begin<'a>(&self, partition: &'a Partition) -> Option<CleaningTurn<'a>> {
+    fn begin<'a>(&self, partition: &'a Partition) -> Option<CleaningGuard<'a>> {
         loop {
             if let Some(turn) = partition.begin_cleaning() {
                 return Some(turn);
@@ -124,7 +124,7 @@ impl Shared {
     }
 
     /// Fills the future log and promotes it.
-    fn fill(&self, partition: &Partition, turn: &CleaningTurn<'_>) -> Result<(), CopyFailure> {
+    fn fill(&self, partition: &Partition, turn: &CleaningGuard<'_>) -> Result<(), CopyFailure> {
         while !turn.is_over() && !self.partitions.moves.is_stopped_within(Duration::ZERO) {
             let now_ms = self.clock.now_ms();
             match partition.copy_some(STEP_BYTES, now_ms)? {
@@ -142,7 +142,7 @@ impl Shared {
     }
 
     /// Sleeps as long as the throttle requires, returning early if the rate changes.
-    fn rest(&self, bytes: u64, turn: &CleaningTurn<'_>) {
+    fn rest(&self, bytes: u64, turn: &CleaningGuard<'_>) {
         let mut left = bytes;
         loop {
             let most = self.bytes_per_second_max.load(Ordering::Relaxed);

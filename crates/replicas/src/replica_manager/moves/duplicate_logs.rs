@@ -36,7 +36,7 @@ pub(in crate::replica_manager) fn settle(
         let found: Vec<Found> = holders.into_iter().map(look).collect::<Result<_, _>>()?;
         let Some(kept) = choose(directories, &found, known(&name)) else {
             let path = directories[found[1].0].log_directory.path().join(name.to_string());
-            return Err(LoadError::Twice { path });
+            return Err(LoadError::DuplicateLog { path });
         };
         for (holder, contents) in found.into_iter().filter(|(holder, _)| *holder != kept) {
             let log_directory = &directories[holder].log_directory;

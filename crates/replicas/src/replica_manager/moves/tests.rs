@@ -221,7 +221,7 @@ async fn log_with_records_replaces_an_empty_one() {
 
 /// `preallocate` gives an empty log a large file.
 #[tokio::test]
-async fn room_for_records_counts_as_none() {
+async fn preallocated_log_is_considered_empty() {
     let mut before = fixture();
     before.apply([config("t", "preallocate", Some("true"))]);
     before.partitions().shutdown(1, START_MS);
@@ -238,7 +238,7 @@ async fn room_for_records_counts_as_none() {
 
 /// Otherwise, every startup would recover the future log's directory.
 #[tokio::test]
-async fn damaged_copies_are_made_anew() {
+async fn corrupt_future_logs_are_recreated() {
     let before = fixture();
     assert_eq!(ask(&before, "/b"), Ok(()));
     before.partition("t", 0).copy_some(1 << 20, START_MS).expect("copied");

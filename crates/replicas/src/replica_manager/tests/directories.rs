@@ -10,7 +10,7 @@ use ottla_wire::{ErrorCode, Uuid};
 use ottla_world::memory::{Faults, ManualClock, MemoryDisk};
 
 use crate::fixture::{BROKER, Directories, Fixture, START_MS, append, batch};
-use crate::replica_manager::{DirectoryNews, Placement};
+use crate::replica_manager::{DirectoryEvent, Placement};
 
 fn fixture(directories: &[&str]) -> Fixture {
     let clock = Arc::new(ManualClock::new(START_MS));
@@ -29,10 +29,10 @@ fn directories(fixture: &Fixture, topic: &str, count: i32) -> Vec<usize> {
 #[tokio::test]
 async fn new_logs_go_to_the_directory_with_the_fewest_and_are_reported() {
     let mut fixture = fixture(&["/a", "/b", "/c"]);
-    let news = fixture.partitions().directory_news().expect("taken for the first time");
+    let news = fixture.partitions().directory_events().expect("taken for the first time");
     let id = fixture.create("t", 5, &[]);
     assert_eq!(directories(&fixture, "t", 5), [0, 1, 2, 0, 1]);
-    assert_eq!(news.try_iter().collect::<Vec<_>>(), [DirectoryNews::Assignments], "sent once");
+    assert_eq!(news.try_iter().collect::<Vec<_>>(), [DirectoryEvent::Assignments], "sent once");
     let assignments = fixture.partitions().next_assignments().expect("three directories");
     let reported: Vec<(Uuid, Uuid, usize)> = assignments
         .iter()
@@ -89,10 +89,10 @@ async fn failed_directories_take_only_their_own_partitions_offline() {
     fixture.create("t", 4, &[]);
     let waiting = fixture.partition("t", 1);
     let partitions = fixture.partitions();
-    let news = partitions.directory_news().expect("taken for the first time");
+    let news = partitions.directory_events().expect("taken for the first time");
     waiting.report(&broken());
     waiting.report(&broken());
-    assert!(news.try_iter().any(|news| news == DirectoryNews::Failed(1)));
+    assert!(news.try_iter().any(|news| news == DirectoryEvent::Failed(1)));
     assert_eq!(partitions.take_offline(1), 2);
     for (index, expected) in [(0, true), (1, false), (2, true), (3, false)] {
         let found = partitions.find("t", index, &fixture.image);

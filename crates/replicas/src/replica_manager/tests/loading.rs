@@ -180,7 +180,7 @@ async fn partitions_of_damaged_logs_are_offline() {
 
 /// The log's files may be permanently corrupt.
 #[tokio::test]
-async fn damaged_logs_of_deleted_topics_hinder_no_clean_shutdown() {
+async fn corrupt_logs_of_deleted_topics_do_not_prevent_clean_shutdown() {
     let (disk, clock, image, [id, _]) = left_behind();
     damage(&disk, "/data/a-0");
     let mut fixture = Fixture::loading_on(disk, clock, image);

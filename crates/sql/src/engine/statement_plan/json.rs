@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn plans_survive_their_json() {
+    fn plans_round_trip_through_json() {
         for plan in [plan(), StatementPlan::default()] {
             let json = Json::parse_exact(plan.to_json().to_string()).expect("JSON");
             assert_eq!(StatementPlan::from_json(&json), Ok(plan));
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn plans_with_unknown_parts_are_refused_by_name() {
+    fn plans_with_unknown_parts_are_rejected_by_name() {
         let text = plan().to_json().to_string();
         for (known, unknown) in [("AVRO", "CBOR"), ("DATE", "INTERVAL"), ("HOPPING", "CALENDAR")] {
             let json = Json::parse_exact(text.replacen(known, unknown, 1)).expect("JSON");

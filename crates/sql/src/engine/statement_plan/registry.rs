@@ -10,25 +10,25 @@ use super::PlannedSchemas;
 use crate::schemas::{RegisteredSchema, Schemas};
 
 /// A registry wrapper that records the schemas that planning looks up, and any outage.
-pub(in crate::engine) struct AskedRegistry {
+pub(in crate::engine) struct RecordingRegistry {
     real: Arc<dyn Schemas>,
-    asked: Mutex<Asked>,
+    asked: Mutex<RecordedLookups>,
 }
 
 #[derive(Default)]
-struct Asked {
+struct RecordedLookups {
     schemas: PlannedSchemas,
     /// Ids of the schemas that were registered, by subject.
     registered: BTreeMap<String, u32>,
     outage: Option<String>,
 }
 
-impl AskedRegistry {
+impl RecordingRegistry {
     pub fn over(real: Arc<dyn Schemas>) -> Self {
         Self { real, asked: Mutex::default() }
     }
 
-    fn asked(&self) -> MutexGuard<'_, Asked> {
+    fn asked(&self) -> MutexGuard<'_, RecordedLookups> {
         self.asked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -62,7 +62,7 @@ impl AskedRegistry {
     }
 }
 
-impl Schemas for AskedRegistry {
+impl Schemas for RecordingRegistry {
     fn latest(&self, subject: &str) -> Option<RegisteredSchema> {
         self.ask_latest(subject).ok().flatten()
     }

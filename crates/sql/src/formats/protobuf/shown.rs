@@ -72,7 +72,7 @@ mod tests {
     use crate::types::SqlType;
 
     #[test]
-    fn nested_messages_stand_behind_the_fields() {
+    fn nested_messages_follow_the_fields() {
         let columns = [
             ("ID".to_owned(), SqlType::Bigint),
             ("M".to_owned(), SqlType::map(SqlType::String, SqlType::Integer)),

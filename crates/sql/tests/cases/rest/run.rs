@@ -19,9 +19,9 @@ use crate::compare::check_record;
 use crate::records::{Record, record};
 
 /// Timeout for a query to consume the inputs.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for a result once the inputs are consumed.
-const RESULT_PATIENCE: Duration = Duration::from_secs(10);
+const RESULT_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(20);
 const OBJECTS: &str = "application/vnd.ksql.v1+json";
 
@@ -294,7 +294,7 @@ impl<'c> Run<'c> {
         expected: Option<&Json>,
         (member, properties, path, accept): (&str, &str, &str, &str),
     ) -> Result<bool, String> {
-        let deadline = Instant::now() + RESULT_PATIENCE;
+        let deadline = Instant::now() + RESULT_TIMEOUT;
         loop {
             let body = self.body(member, properties, query);
             let (status, text) = self.cluster.post(self.server, path, accept, body);
@@ -394,7 +394,7 @@ impl<'c> Run<'c> {
     fn wait_for(&self, query: &str, written: &BTreeMap<TopicPartition, i64>) -> Result<(), String> {
         let group = format!("_confluent-ksql-{}query_{query}", self.server.service);
         let source_topics = self.server.sql.topics_of(query);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let committed = self.cluster.admin.list_group_offsets(&group, None);
             let committed = self.cluster.runtime.block_on(committed).unwrap_or_default();
@@ -456,7 +456,7 @@ impl<'c> Run<'c> {
         let mut consumer = Consumer::new(config).map_err(|error| error.to_string())?;
         let partitions = consumer.partitions_for(topic).await.map_err(|error| error.to_string())?;
         consumer.assign(&partitions).await.map_err(|error| error.to_string())?;
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         let mut found = Vec::new();
         while found.len() < count && Instant::now() < deadline {
             let records = consumer.poll(PAUSE).await.map_err(|error| error.to_string())?;

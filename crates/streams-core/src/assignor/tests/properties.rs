@@ -13,7 +13,7 @@ use crate::topology::{Changelog, SubtopologyTopics, TaskPlan};
 const SEEDS: u64 = 300;
 /// Maximum number of rebalances for an unchanged group to converge: one per warm-up replica, plus
 /// two per move.
-const REST_MAX: usize = 200;
+const REBALANCES_MAX: usize = 200;
 const END_OFFSET: i64 = 1_000;
 
 struct Group {
@@ -133,8 +133,8 @@ impl Group {
     }
 
     /// Rebalances until no follow-up rebalance is needed.
-    fn come_to_rest(&mut self) -> Assignment {
-        for _ in 0..REST_MAX {
+    fn converge(&mut self) -> Assignment {
+        for _ in 0..REBALANCES_MAX {
             let assignment = self.rebalance();
             if !assignment.needs_rebalance {
                 return assignment;
@@ -144,7 +144,7 @@ impl Group {
     }
 
     /// Checks the invariants of a converged group.
-    fn check_rest(&self, assignment: &Assignment) {
+    fn check_converged(&self, assignment: &Assignment) {
         let clients = ClientState::of_members(self.members.clone());
         let standbys = self.config.num_standby_replicas.min(clients.len() - 1);
         for (id, task) in &self.tasks.tasks {
@@ -198,8 +198,8 @@ fn every_task_runs_once_and_a_group_comes_to_rest() {
                 group.rebalance();
                 continue;
             }
-            let rest = group.come_to_rest();
-            group.check_rest(&rest);
+            let rest = group.converge();
+            group.check_converged(&rest);
             assert_eq!(group.rebalance(), rest, "nothing moves without a reason");
         }
     }
@@ -210,7 +210,7 @@ fn stateful_tasks_run_only_where_their_state_is() {
     for seed in seeds(SEEDS) {
         let _seed = Seed(seed);
         let mut group = Group::draw(seed);
-        group.come_to_rest();
+        group.converge();
         group.add_process();
         let new = group.members.last().expect("a member").subscription.process_id;
         let assignment = group.rebalance();
@@ -225,7 +225,7 @@ fn stateful_tasks_run_only_where_their_state_is() {
 #[test]
 fn members_without_known_lags_keep_their_tasks() {
     let mut group = Group::draw(7);
-    let rest = group.come_to_rest();
+    let rest = group.converge();
     for task in group.tasks.tasks.values_mut() {
         task.end_offset_sum = None;
     }

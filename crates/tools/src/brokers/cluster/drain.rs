@@ -7,20 +7,20 @@ use ottla_client::admin::Admin;
 use ottla_client::{Error, Uuid};
 use ottla_cluster_view::figures::{bytes, counted};
 use ottla_cluster_view::moves::{
-    self, BrokerState, CORDONED, Drain, Obstacle, Placement, Plan, Step, some_of, throttle,
+    self, BrokerState, CORDONED, Drain, Placement, Plan, ReassignmentError, Step, some_of, throttle,
 };
-use ottla_cluster_view::patience::within;
 use ottla_cluster_view::text::shell_word;
+use ottla_cluster_view::timeouts::within;
 use ottla_command_line::options::{Argument, Arguments, Command, Stop};
 use ottla_command_line::{connect, output};
 use tokio::time::{Instant, sleep};
 
 /// How often to poll the cluster, since there are no events for reassignment progress.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often progress is printed even if it has not changed.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The number of consecutive polls that may fail, for example during a controller election.
-const FAILED_LOOKS_MAX: u32 = 3;
+const FAILED_POLLS_MAX: u32 = 3;
 
 /// The parameters of a drain.
 struct Order<'a> {
@@ -106,7 +106,11 @@ pub(super) async fn warn_of_replicas(admin: &Admin, arguments: &Arguments, id: i
 impl Order<'_> {
     async fn check_nothing_is_hidden(&self, placement: &Placement) -> Result<(), Stop> {
         let hidden = placement.hidden_topics(self.admin, self.id).await.map_err(failed)?;
-        if hidden.is_empty() { Ok(()) } else { Err(self.hindered(&Obstacle::Hidden(hidden))) }
+        if hidden.is_empty() {
+            Ok(())
+        } else {
+            Err(self.hindered(&ReassignmentError::Hidden(hidden)))
+        }
     }
 
     fn print_plan(&self, placement: &Placement) -> Result<(), Stop> {
@@ -150,7 +154,7 @@ impl Order<'_> {
                 printed = line;
                 printed_at = Instant::now();
             }
-            placement = self.look_again().await?;
+            placement = self.poll_placement().await?;
         }
     }
 
@@ -220,13 +224,13 @@ impl Order<'_> {
         })
     }
 
-    async fn look_again(&self) -> Result<Placement, Stop> {
+    async fn poll_placement(&self) -> Result<Placement, Stop> {
         let mut failures = 0;
         loop {
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
             match Placement::read(self.admin).await {
                 Ok(placement) => return Ok(placement),
-                Err(_) if failures < FAILED_LOOKS_MAX => failures += 1,
+                Err(_) if failures < FAILED_POLLS_MAX => failures += 1,
                 Err(error) => {
                     let hint =
                         "the moves continue; repeat this command to monitor them until they finish";
@@ -300,7 +304,7 @@ impl Order<'_> {
         quorum.voters.iter().find(|voter| voter.id == self.id).map(|voter| voter.directory_id)
     }
 
-    fn hindered(&self, obstacle: &Obstacle) -> Stop {
+    fn hindered(&self, obstacle: &ReassignmentError) -> Stop {
         refused(format!("cannot drain broker {}: {obstacle}", self.id), obstacle.hint())
     }
 }

@@ -28,7 +28,7 @@ const ALL: [&str; 20] = [
 ];
 
 /// Returns the required and the optional options of an action.
-fn belongings(action: &str) -> (&'static [&'static str], &'static [&'static str]) {
+fn action_options(action: &str) -> (&'static [&'static str], &'static [&'static str]) {
     match action {
         "verify" => (&["reassignment-json-file"], &["preserve-throttles"]),
         "generate" => (&["topics-to-move-json-file", "broker-list"], &["disable-rack-aware"]),
@@ -71,7 +71,7 @@ pub(super) fn action(options: &Options<'_>) -> Result<&'static str, Stop> {
         }
         _ => {}
     }
-    let (needed, taken) = belongings(action);
+    let (needed, taken) = action_options(action);
     options.require(needed)?;
     let always = [action, "bootstrap-server", "command-config"];
     let foreign = options
@@ -92,7 +92,7 @@ pub(super) fn parser() -> Parser {
     let mut parser = Parser::new();
     actions(&mut parser);
     places(&mut parser);
-    manners(&mut parser);
+    behavior_options(&mut parser);
     parser
 }
 
@@ -159,7 +159,7 @@ fn places(parser: &mut Parser) {
         .described_as("brokerlist");
 }
 
-fn manners(parser: &mut Parser) {
+fn behavior_options(parser: &mut Parser) {
     parser.flag("disable-rack-aware", "Disable rack aware replica assignment");
     let resubmitted = "This option can be included with --execute when a reassignment is started, and it can \
                        be altered by resubmitting the current reassignment along with the --additional flag. \

@@ -19,7 +19,7 @@ use super::{throttle, verb::Limits};
 /// The retry interval for log directory moves. A replica must exist on its broker before it can be
 /// moved to a directory, and no event signals that. The Apache tool also retries after
 /// `Time.sleep(100)` (`ReassignPartitionsCommand.executeMoves`).
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Options of `--execute`.
 pub(super) struct Execution {
@@ -228,7 +228,7 @@ async fn move_directories(
             )));
         }
         if !wanted.is_empty() {
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
     Ok(())

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn impossible_plans_are_refused_in_the_words_of_kafka() {
+    fn invalid_plans_return_kafkas_error_message() {
         let one = r#"{"topic":"a","partition":0,"replicas":[1],"log_dirs":["/x"]}"#;
         let plan = Plan::read(&format!(r#"{{"partitions":[{one}]}}"#)).expect("valid");
         assert_eq!(plan.directories[0].0.to_string(), "a-0-1");

@@ -166,18 +166,18 @@ impl DirectoryState {
 
 /// A replica's log on a broker, with its directory. A future log is a copy that will replace the
 /// current log.
-struct Lying {
+struct LogLocation {
     replica: Replica,
     is_future: bool,
     path: String,
 }
 
 /// Returns the logs of these partitions on each broker, skipping brokers that are down.
-async fn lying(
+async fn log_locations(
     admin: &Admin,
     brokers: &BTreeSet<i32>,
     keys: &[TopicPartition],
-) -> Result<Vec<Lying>, Trouble> {
+) -> Result<Vec<LogLocation>, Trouble> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
     let known = cluster.nodes.iter().map(|node| node.node.id);
     let asked: Vec<i32> = known.filter(|id| brokers.contains(id)).collect();
@@ -185,7 +185,7 @@ async fn lying(
     for (broker, directories) in admin.describe_log_dirs(&asked, Some(keys)).await? {
         for (path, directory) in directories? {
             let Ok(directory) = directory else { continue };
-            found.extend(directory.replicas.into_iter().map(|log| Lying {
+            found.extend(directory.replicas.into_iter().map(|log| LogLocation {
                 replica: Replica { partition: log.partition, broker },
                 is_future: log.is_future,
                 path: path.clone(),
@@ -202,7 +202,7 @@ pub(super) async fn directories_of(
 ) -> Result<Vec<(Replica, String)>, Trouble> {
     let brokers = present.iter().flat_map(|(_, replicas)| replicas).copied().collect();
     let keys: Vec<TopicPartition> = present.iter().map(|(key, _)| key.clone()).collect();
-    let found = lying(admin, &brokers, &keys).await?;
+    let found = log_locations(admin, &brokers, &keys).await?;
     let now = found.into_iter().filter(|log| !log.is_future);
     Ok(now.map(|log| (log.replica, log.path)).collect())
 }
@@ -217,9 +217,9 @@ pub(super) async fn directory_states(
     }
     let brokers = wanted.iter().map(|(replica, _)| replica.broker).collect();
     let keys: Vec<_> = wanted.iter().map(|(replica, _)| replica.partition.clone()).collect();
-    let found = lying(admin, &brokers, &keys).await?;
+    let found = log_locations(admin, &brokers, &keys).await?;
     let place = |replica: &Replica, is_future: bool| {
-        let is_it = |log: &&Lying| log.replica == *replica && log.is_future == is_future;
+        let is_it = |log: &&LogLocation| log.replica == *replica && log.is_future == is_future;
         found.iter().find(is_it).map(|log| log.path.clone())
     };
     let mut states: Vec<DirectoryState> = wanted

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use ottla_client::{ConsumerRecord, ProducerRecord, TopicPartition};
 
 /// The dead-letter records of one group.
-pub(super) struct Letters {
+pub(super) struct DeadLetterRecords {
     /// Keyed by original partition and offset, which removes records that a broker wrote twice.
     pub by_partition: BTreeMap<TopicPartition, BTreeMap<i64, ConsumerRecord>>,
 }
 
-impl Letters {
+impl DeadLetterRecords {
     /// Selects the records of `group`, since other groups may share the dead-letter topic.
     pub fn of(group: &str, records: Vec<ConsumerRecord>) -> Self {
         let mut by_partition = BTreeMap::<_, BTreeMap<_, _>>::new();

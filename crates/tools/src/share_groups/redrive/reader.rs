@@ -11,7 +11,7 @@ use crate::consumer_groups::failure::Failure;
 
 const POLL: Duration = Duration::from_millis(100);
 /// The timeout for reading from a partition, long enough to cover a leader election.
-const PATIENCE: Duration = Duration::from_secs(60);
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Reads one partition at a time.
 pub(super) struct Reader {
@@ -68,7 +68,7 @@ impl Reader {
             self.consumer.seek(partition, offset).map_err(Failure::plain)?;
         }
         let begun = Instant::now();
-        while begun.elapsed() < PATIENCE {
+        while begun.elapsed() < READ_TIMEOUT {
             self.records = self.consumer.poll(POLL).await.map_err(Failure::plain)?;
             let position = self.consumer.position(partition).await.map_err(Failure::plain)?;
             if position > offset {

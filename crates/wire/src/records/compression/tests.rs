@@ -60,7 +60,7 @@ fn every_level_round_trips() {
 }
 
 #[test]
-fn streams_may_follow_one_another() {
+fn concatenated_streams_are_decoded() {
     let text = text();
     for kind in CompressionType::ALL {
         for parts in [[&text[..], b"tail"], [b"", &text], [b"", b""]] {
@@ -87,7 +87,7 @@ fn limits_are_exact() {
 }
 
 #[test]
-fn streams_that_are_cut_off_are_refused() {
+fn truncated_streams_are_rejected() {
     let text = text();
     for kind in CompressionType::ALL.into_iter().skip(1) {
         let stream = compressed(kind, &text);

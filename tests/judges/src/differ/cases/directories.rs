@@ -19,11 +19,11 @@ pub fn cases() -> Vec<Case> {
     vec![moves(), cordoned()]
 }
 
-type Wanted = (&'static str, &'static str, &'static [i32]);
+type RequestedMove = (&'static str, &'static str, &'static [i32]);
 
-fn ask_moves(case: &mut Case, name: &str, wanted: &'static [Wanted]) {
+fn ask_moves(case: &mut Case, name: &str, wanted: &'static [RequestedMove]) {
     case.versions(name, move |known, _| {
-        let directory = |(path, topic, partitions): &Wanted| AlterReplicaLogDir {
+        let directory = |(path, topic, partitions): &RequestedMove| AlterReplicaLogDir {
             path: if *path == HERE { known.text(HERE) } else { text(path) },
             topics: vec![AlterReplicaLogDirTopic {
                 name: if *topic == "long" { "t".repeat(249) } else { text(topic) },

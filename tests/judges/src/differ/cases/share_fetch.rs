@@ -20,7 +20,7 @@ use ottla_wire::messages::{
 use ottla_wire::{Records, Uuid};
 
 /// First offset, last offset and acknowledgment types.
-type Given = (i64, i64, &'static [i8]);
+type AcknowledgedRange = (i64, i64, &'static [i8]);
 
 const TOPIC: &str = "shared-a";
 
@@ -28,7 +28,7 @@ pub fn cases() -> Vec<Case> {
     vec![refusals(), life()]
 }
 
-fn fetch(epoch: i32, topic_id: Uuid, given: &[Given]) -> ShareFetchRequest {
+fn fetch(epoch: i32, topic_id: Uuid, given: &[AcknowledgedRange]) -> ShareFetchRequest {
     let batches = given.iter().map(|(first_offset, last_offset, types)| AcknowledgementBatch {
         first_offset: *first_offset,
         last_offset: *last_offset,
@@ -52,7 +52,7 @@ fn fetch(epoch: i32, topic_id: Uuid, given: &[Given]) -> ShareFetchRequest {
     }
 }
 
-fn acknowledge(epoch: i32, topic_id: Uuid, given: Given) -> ShareAcknowledgeRequest {
+fn acknowledge(epoch: i32, topic_id: Uuid, given: AcknowledgedRange) -> ShareAcknowledgeRequest {
     let (first_offset, last_offset, types) = given;
     let batch = AcknowledgedBatch {
         first_offset,
@@ -138,9 +138,9 @@ fn life() -> Case {
         }],
         ..Default::default()
     })
-    .patient();
+    .retry_while_busy();
     let mut next = 0;
-    let mut ask = |case: &mut Case, name: &str, given: &'static [Given]| {
+    let mut ask = |case: &mut Case, name: &str, given: &'static [AcknowledgedRange]| {
         let epoch = next;
         next += 1;
         // When records are expected, wait long enough even for a busy machine.

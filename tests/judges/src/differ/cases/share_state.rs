@@ -52,7 +52,7 @@ pub fn cases() -> Vec<Case> {
             topics: vec![deleted(known.id(TOPIC))],
             ..Default::default()
         })
-        .patient();
+        .retry_while_busy();
     }
     summarize(&mut case, "after the end");
     vec![case]
@@ -85,7 +85,7 @@ fn initialize(case: &mut Case, name: &str, partition: i32, state_epoch: i32, sta
             ..Default::default()
         }
     })
-    .patient();
+    .retry_while_busy();
 }
 
 fn read(case: &mut Case, name: &str, leader_epoch: i32) {
@@ -98,7 +98,7 @@ fn read(case: &mut Case, name: &str, leader_epoch: i32) {
         }],
         ..Default::default()
     })
-    .patient();
+    .retry_while_busy();
 }
 
 fn write(case: &mut Case, name: &str, state_epoch: i32, leader_epoch: i32, start_offset: i64) {

@@ -28,5 +28,5 @@ pub fn coordinated(case: &mut Case, kind: Coordinated, key: &'static str) {
         key_type: kind as i8,
         ..Default::default()
     })
-    .patient();
+    .retry_while_busy();
 }

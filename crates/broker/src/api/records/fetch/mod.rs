@@ -31,4 +31,4 @@ mod selection;
 mod wait;
 
 pub(crate) use request::fetch;
-pub(crate) use response::FetchAnswer;
+pub(crate) use response::FetchOutput;

@@ -4,7 +4,7 @@ use ottla_replicas::fetch_session::{Opened, PartitionKey};
 use ottla_wire::messages::FetchResponse;
 use ottla_wire::{ApiKey, ErrorCode};
 
-use super::response::{FetchAnswer, PartitionResponse};
+use super::response::{FetchOutput, PartitionResponse};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -35,7 +35,7 @@ pub(super) fn throttle(
 }
 
 /// Builds the response to a throttled consumer, with a throttle time and no records.
-pub(super) fn over_quota(opened: Opened, throttle_time_ms: i32) -> FetchAnswer {
+pub(super) fn over_quota(opened: Opened, throttle_time_ms: i32) -> FetchOutput {
     let (error, session_id) = match opened.hold_back() {
         Ok(session_id) => (ErrorCode::None, session_id),
         Err(refused) => refused,
@@ -46,5 +46,5 @@ pub(super) fn over_quota(opened: Opened, throttle_time_ms: i32) -> FetchAnswer {
         throttle_time_ms,
         ..FetchResponse::default()
     };
-    FetchAnswer { response, slices: Vec::new() }
+    FetchOutput { response, slices: Vec::new() }
 }

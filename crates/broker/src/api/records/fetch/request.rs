@@ -6,7 +6,7 @@ use ottla_wire::messages::{FetchRequest, FetchResponse};
 
 use super::params::{FetchParams, name_of, session_request};
 use super::quota::{over_quota, throttle};
-use super::response::{FetchAnswer, PartitionResponse, assemble, failed, part, reported_state};
+use super::response::{FetchOutput, PartitionResponse, assemble, failed, part, reported_state};
 use super::selection::{Unreadable, sort_out};
 use super::wait::read_enough;
 use crate::broker::Broker;
@@ -17,7 +17,7 @@ pub(crate) async fn fetch(
     broker: &Broker,
     context: &RequestContext,
     request: FetchRequest,
-) -> FetchAnswer {
+) -> FetchOutput {
     let session_id = request.session_id;
     let Some(params) = FetchParams::of(broker, context, &request) else {
         return failed(&request, context.version, ErrorCode::UnknownServerError);
@@ -32,11 +32,11 @@ pub(crate) async fn fetch(
         Err(code) => {
             tracing::debug!(session_id, code = code.name(), "fetch session error");
             let response = FetchResponse { error_code: code.code(), ..FetchResponse::default() };
-            return FetchAnswer { response, slices: Vec::new() };
+            return FetchOutput { response, slices: Vec::new() };
         }
     };
     let (readings, mut parts) = {
-        let asked = opened.take_asked();
+        let asked = opened.take_partitions_to_read();
         let unreadable = Unreadable::of(broker, context, params.replica.is_some(), &asked);
         sort_out(broker, asked, &unreadable)
     };
@@ -59,7 +59,7 @@ pub(crate) async fn fetch(
         Err((code, session_id)) => {
             let error_code = code.code();
             let response = FetchResponse { error_code, session_id, ..FetchResponse::default() };
-            FetchAnswer { response, slices: Vec::new() }
+            FetchOutput { response, slices: Vec::new() }
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::request::RequestContext;
 
 /// A response and the file slices that its record slots refer to.
 #[derive(Debug, Default)]
-pub(crate) struct FetchAnswer {
+pub(crate) struct FetchOutput {
     pub response: FetchResponse,
     pub slices: Vec<FileSlice>,
 }
@@ -114,7 +114,7 @@ pub(super) fn assemble(
     params: &FetchParams,
     session_id: i32,
     answers: Vec<(PartitionKey, PartitionResponse)>,
-) -> FetchAnswer {
+) -> FetchOutput {
     let image = broker.image();
     let mut leaders = Leaders::new(&broker.replicas, &image, &context.connection.listener);
     let mut slices: Vec<FileSlice> = Vec::new();
@@ -166,7 +166,7 @@ pub(super) fn assemble(
         node_endpoints: node_endpoints.collect(),
         ..FetchResponse::default()
     };
-    FetchAnswer { response, slices }
+    FetchOutput { response, slices }
 }
 
 fn names_leader(error_code: i16) -> bool {
@@ -183,7 +183,7 @@ fn count_out(partition: Option<&Partition>, params: &FetchParams, bytes: usize) 
 }
 
 /// Builds the response for a request-level error.
-pub(super) fn failed(request: &FetchRequest, version: i16, code: ErrorCode) -> FetchAnswer {
+pub(super) fn failed(request: &FetchRequest, version: i16, code: ErrorCode) -> FetchOutput {
     // From version 13 the error is only at the top level. Earlier versions repeat it for each
     // partition.
     let topics = request.topics.iter().filter(|_| version < 13);
@@ -202,5 +202,5 @@ pub(super) fn failed(request: &FetchRequest, version: i16, code: ErrorCode) -> F
         responses: responses.collect(),
         ..FetchResponse::default()
     };
-    FetchAnswer { response, slices: Vec::new() }
+    FetchOutput { response, slices: Vec::new() }
 }

@@ -102,7 +102,7 @@ async fn has_more_to_fetch(broker: &Broker, waiter: &Waiter, deadline: Instant) 
         woken = tokio::time::timeout_at(until.unwrap_or(deadline), waiter.woken()) => {
             woken.is_err() && until.is_some()
         }
-        () = broker.replicas.leads_more() => true,
+        () = broker.replicas.leadership_gained() => true,
     }
 }
 

@@ -9,16 +9,16 @@ use crate::broker::Broker;
 use crate::shares::{Acknowledged, Member, PartitionId};
 
 /// A contiguous offset range with either one acknowledgment type or one type per offset.
-pub(super) struct Given<'a> {
+pub(super) struct AcknowledgedRange<'a> {
     pub first_offset: i64,
     pub last_offset: i64,
     pub types: &'a [i8],
 }
 
 /// The acknowledgments for one partition.
-pub(super) struct GivenPartition<'a> {
+pub(super) struct PartitionAcknowledgements<'a> {
     pub id: PartitionId,
-    pub batches: Vec<Given<'a>>,
+    pub batches: Vec<AcknowledgedRange<'a>>,
 }
 
 /// The result for one partition.
@@ -41,10 +41,10 @@ pub(super) fn acknowledge(
     broker: &Broker,
     topics: &mut Topics<'_>,
     member: &Member,
-    partitions: Vec<GivenPartition<'_>>,
+    partitions: Vec<PartitionAcknowledgements<'_>>,
     may_renew: bool,
 ) -> Acknowledging {
-    let results = partitions.into_iter().map(|GivenPartition { id, batches }| {
+    let results = partitions.into_iter().map(|PartitionAcknowledgements { id, batches }| {
         let given = match topics.find(id) {
             Err(ErrorCode::UnknownTopicId) => Err(ErrorCode::UnknownTopicId),
             found => read(&batches, may_renew).and_then(|given| found.map(|_| given)),
@@ -107,10 +107,13 @@ impl Acknowledging {
 
 /// Validates and converts a partition's acknowledgments. The checks run in the same order as in
 /// Kafka.
-fn read(batches: &[Given<'_>], may_renew: bool) -> Result<Vec<Acknowledgement>, ErrorCode> {
+fn read(
+    batches: &[AcknowledgedRange<'_>],
+    may_renew: bool,
+) -> Result<Vec<Acknowledgement>, ErrorCode> {
     let mut given: Vec<Acknowledgement> = Vec::with_capacity(batches.len());
     let mut previous_end = -1;
-    for &Given { first_offset, last_offset, types } in batches {
+    for &AcknowledgedRange { first_offset, last_offset, types } in batches {
         let count = last_offset.saturating_sub(first_offset).saturating_add(1);
         let fits = types.len() == 1 || i64::try_from(types.len()) == Ok(count);
         if first_offset > last_offset || first_offset < previous_end || types.is_empty() || !fits {
@@ -146,9 +149,9 @@ mod tests {
     #[test]
     fn malformed_acknowledgements_are_refused() {
         let read = |batches: &[(i64, i64, &[i8])], may_renew| {
-            let batches: Vec<Given<'_>> = batches
+            let batches: Vec<AcknowledgedRange<'_>> = batches
                 .iter()
-                .map(|&(first_offset, last_offset, types)| Given {
+                .map(|&(first_offset, last_offset, types)| AcknowledgedRange {
                     first_offset,
                     last_offset,
                     types,

@@ -22,4 +22,4 @@ mod tests;
 mod topics;
 
 pub(crate) use share_acknowledge::share_acknowledge;
-pub(crate) use share_fetch::{ShareFetchAnswer, share_fetch};
+pub(crate) use share_fetch::{ShareFetchOutput, share_fetch};

@@ -149,7 +149,7 @@ async fn letters_fit_the_batches_of_their_topic() {
 }
 
 #[tokio::test]
-async fn a_topic_that_has_not_allowed_dead_letters_gets_none_and_the_queue_goes_on() {
+async fn dead_letter_topic_without_opt_in_is_skipped_without_blocking_the_queue() {
     let mut queue = Queue::with(&[TO_TOPIC]).await;
     queue.fixture.create("dlq.a", 1, &[]);
     put(&queue.fixture, &["x"]);
@@ -220,7 +220,7 @@ async fn remote_records_are_delivered_and_become_dead_letters_after_an_outage() 
     queue.fixture.apply(TIERED.map(|(name, value)| config("a", name, Some(value))));
     (0..12).for_each(|number| put(&queue.fixture, &[&number.to_string()]));
     assert!(offload(&replicas, &queue.fixture.partition("a", 0)).await > 4);
-    bucket.store.go_away(Duration::from_secs(5));
+    bucket.store.start_outage(Duration::from_secs(5));
     let mut delivered = Vec::new();
     for _ in 0..12 {
         let ranges = queue.fetch(&[], if delivered.len() < 12 { 10_000 } else { 0 }).await;
@@ -231,7 +231,7 @@ async fn remote_records_are_delivered_and_become_dead_letters_after_an_outage() 
     // writes are normally retried.
     replicas.stop_remote_storage().await;
     bucket.attach(&replicas, &[]);
-    bucket.store.go_away(Duration::from_secs(100));
+    bucket.store.start_outage(Duration::from_secs(100));
     assert_eq!(queue.fetch(&[(0, 11, REJECT)], 0).await, []);
     ottla_replicas::fixture::remote::until(|| queue.letters().len() == 12).await;
     let letter = |number| format!("{number} a 0 {number} g 1 Offset rejected by client.");

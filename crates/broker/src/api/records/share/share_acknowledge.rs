@@ -9,7 +9,7 @@ use ottla_wire::messages::share_acknowledge_response::{
 };
 use ottla_wire::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 
-use super::acknowledgements::{Given, GivenPartition, acknowledge};
+use super::acknowledgements::{AcknowledgedRange, PartitionAcknowledgements, acknowledge};
 use super::caller::member;
 use super::topics::Topics;
 use crate::api::records::leaders::Leaders;
@@ -84,14 +84,14 @@ pub(crate) async fn share_acknowledge(
     }
 }
 
-fn given(request: &ShareAcknowledgeRequest) -> Vec<GivenPartition<'_>> {
+fn given(request: &ShareAcknowledgeRequest) -> Vec<PartitionAcknowledgements<'_>> {
     let partitions = request.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|partition| GivenPartition {
+        topic.partitions.iter().map(|partition| PartitionAcknowledgements {
             id: (topic.topic_id, partition.partition_index),
             batches: partition
                 .acknowledgement_batches
                 .iter()
-                .map(|batch| Given {
+                .map(|batch| AcknowledgedRange {
                     first_offset: batch.first_offset,
                     last_offset: batch.last_offset,
                     types: &batch.acknowledge_types,

@@ -14,7 +14,9 @@ use ottla_wire::messages::share_fetch_response::{
 use ottla_wire::messages::{ShareFetchRequest, ShareFetchResponse};
 use ottla_wire::{ApiKey, ErrorCode, Records};
 
-use super::acknowledgements::{AcknowledgeResult, Given, GivenPartition, acknowledge};
+use super::acknowledgements::{
+    AcknowledgeResult, AcknowledgedRange, PartitionAcknowledgements, acknowledge,
+};
 use super::caller::member;
 use super::reading::{Reading, Wanted, read};
 use super::topics::Topics;
@@ -25,12 +27,12 @@ use crate::shares::{FINAL_EPOCH, OpenedSession, PartitionId, SessionRequest};
 
 /// A response and the file slices that its record slots refer to.
 #[derive(Debug, Default)]
-pub(crate) struct ShareFetchAnswer {
+pub(crate) struct ShareFetchOutput {
     pub response: ShareFetchResponse,
     pub slices: Vec<FileSlice>,
 }
 
-impl ShareFetchAnswer {
+impl ShareFetchOutput {
     fn refused(code: ErrorCode) -> Self {
         let response =
             ShareFetchResponse { error_code: code.code(), ..ShareFetchResponse::default() };
@@ -43,16 +45,16 @@ pub(crate) async fn share_fetch(
     broker: &Broker,
     context: &RequestContext,
     request: ShareFetchRequest,
-) -> ShareFetchAnswer {
+) -> ShareFetchOutput {
     let group_id = request.group_id.as_deref();
     let member_id = request.member_id.as_deref();
     let member = match member(broker, context, group_id, member_id) {
         Ok(member) => member,
-        Err(code) => return ShareFetchAnswer::refused(code),
+        Err(code) => return ShareFetchOutput::refused(code),
     };
     let limits = [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records];
     if request.is_renew_ack && limits != [0; 4] {
-        return ShareFetchAnswer::refused(ErrorCode::InvalidRequest);
+        return ShareFetchOutput::refused(ErrorCode::InvalidRequest);
     }
     let sessions_max = broker.settings().share_sessions_max;
     let open =
@@ -67,7 +69,7 @@ pub(crate) async fn share_fetch(
     }
     let opened = match opened {
         Ok(opened) => opened,
-        Err(code) => return ShareFetchAnswer::refused(code),
+        Err(code) => return ShareFetchOutput::refused(code),
     };
     let acknowledging = {
         let image = broker.image();
@@ -106,16 +108,16 @@ fn session_request(context: &RequestContext, request: &ShareFetchRequest) -> Ses
     }
 }
 
-fn given(request: &ShareFetchRequest) -> Vec<GivenPartition<'_>> {
+fn given(request: &ShareFetchRequest) -> Vec<PartitionAcknowledgements<'_>> {
     let partitions = request.topics.iter().flat_map(|topic| {
         let partitions = topic.partitions.iter();
         let acknowledged = partitions.filter(|each| !each.acknowledgement_batches.is_empty());
-        acknowledged.map(|partition| GivenPartition {
+        acknowledged.map(|partition| PartitionAcknowledgements {
             id: (topic.topic_id, partition.partition_index),
             batches: partition
                 .acknowledgement_batches
                 .iter()
-                .map(|batch| Given {
+                .map(|batch| AcknowledgedRange {
                     first_offset: batch.first_offset,
                     last_offset: batch.last_offset,
                     types: &batch.acknowledge_types,
@@ -134,7 +136,7 @@ fn assemble(
     opened: &OpenedSession,
     readings: Vec<Reading>,
     acknowledged: Vec<AcknowledgeResult>,
-) -> ShareFetchAnswer {
+) -> ShareFetchOutput {
     let image = broker.image();
     let mut leaders = Leaders::new(&broker.replicas, &image, &context.connection.listener);
     let mut slices = Vec::new();
@@ -202,7 +204,7 @@ fn assemble(
         node_endpoints: node_endpoints.collect(),
         ..ShareFetchResponse::default()
     };
-    ShareFetchAnswer { response, slices }
+    ShareFetchOutput { response, slices }
 }
 
 fn empty((_, partition_index): PartitionId) -> PartitionData {

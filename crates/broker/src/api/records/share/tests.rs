@@ -20,7 +20,7 @@ use ottla_wire::messages::{
 use ottla_wire::records::BatchViews;
 use ottla_wire::{ErrorCode, Records, Uuid};
 
-use super::{ShareFetchAnswer, share_acknowledge, share_fetch};
+use super::{ShareFetchOutput, share_acknowledge, share_fetch};
 use crate::fixture::{Fixture, append, batch, context};
 use crate::internal_topics::SHARE_STATE_TOPIC;
 use crate::request::{Connection, RequestContext};
@@ -106,14 +106,14 @@ pub(super) fn request(
     }
 }
 
-fn only(answer: &ShareFetchAnswer) -> &PartitionData {
+fn only(answer: &ShareFetchOutput) -> &PartitionData {
     let [topic] = &answer.response.responses[..] else { panic!("one topic, not {answer:?}") };
     let [partition] = &topic.partitions[..] else { panic!("one partition, not {answer:?}") };
     partition
 }
 
 /// Returns the first offset, last offset and delivery count of each acquired range.
-pub(super) fn acquired(answer: &ShareFetchAnswer) -> Vec<(i64, i64, i16)> {
+pub(super) fn acquired(answer: &ShareFetchOutput) -> Vec<(i64, i64, i16)> {
     let ranges = only(answer).acquired_records.iter();
     ranges.map(|range| (range.first_offset, range.last_offset, range.delivery_count)).collect()
 }

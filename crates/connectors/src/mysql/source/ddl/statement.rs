@@ -10,7 +10,7 @@ const SEQUENCE: &str = "next_not_cached_value BIGINT NOT NULL, minimum_value BIG
     cache_size BIGINT UNSIGNED NOT NULL, cycle_option TINYINT(1) UNSIGNED NOT NULL, cycle_count BIGINT NOT NULL";
 
 /// Modifiers between `CREATE` or `ALTER` and the object type.
-const ADVERBS: [&str; 4] = ["OR REPLACE", "ONLINE", "OFFLINE", "IGNORE"];
+const MODIFIERS: [&str; 4] = ["OR REPLACE", "ONLINE", "OFFLINE", "IGNORE"];
 
 /// Clauses of `ALTER TABLE` that add or remove rows without logging them.
 const UNLOGGED_ROWS: [&str; 9] = [
@@ -162,7 +162,7 @@ impl Parser<'_> {
 
     fn create(&mut self) -> Option<Statement> {
         let cursor = &mut self.cursor;
-        while cursor.eat_any(&ADVERBS) {}
+        while cursor.eat_any(&MODIFIERS) {}
         if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
             let keeps = cursor.eat("IF NOT EXISTS");
             let name = cursor.name()?.to_owned();
@@ -214,7 +214,7 @@ impl Parser<'_> {
 
     fn alter(&mut self) -> Option<Statement> {
         let cursor = &mut self.cursor;
-        while cursor.eat_any(&ADVERBS) {}
+        while cursor.eat_any(&MODIFIERS) {}
         if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
             let is_named = !cursor.is_at(&["DEFAULT", "CHARACTER", "CHARSET", "COLLATE"]);
             let name = if is_named { cursor.name()? } else { self.database }.to_owned();

@@ -122,17 +122,17 @@ pub(super) fn hstore(text: &str) -> Option<Vec<(String, Json)>> {
     let mut members = Vec::new();
     let mut rest = text.trim();
     while !rest.is_empty() {
-        let (key, behind) = arrays::quoted_text(rest)?;
-        let behind = behind.strip_prefix("=>")?;
-        let (value, behind) = match behind.strip_prefix("NULL") {
-            Some(behind) => (Json::Null, behind),
+        let (key, remainder) = arrays::quoted_text(rest)?;
+        let remainder = remainder.strip_prefix("=>")?;
+        let (value, remainder) = match remainder.strip_prefix("NULL") {
+            Some(remainder) => (Json::Null, remainder),
             None => {
-                let (value, behind) = arrays::quoted_text(behind)?;
-                (Json::String(value), behind)
+                let (value, remainder) = arrays::quoted_text(remainder)?;
+                (Json::String(value), remainder)
             }
         };
         members.push((key, value));
-        rest = behind.trim_start_matches([',', ' ']);
+        rest = remainder.trim_start_matches([',', ' ']);
     }
     Some(members)
 }

@@ -88,12 +88,12 @@ fn quoted(text: &str) -> Option<String> {
     let mut literal = String::new();
     let mut rest = text;
     loop {
-        let (part, behind) = rest.split_once('\'')?;
+        let (part, remainder) = rest.split_once('\'')?;
         literal.push_str(part);
-        match behind.strip_prefix('\'') {
-            Some(behind) => {
+        match remainder.strip_prefix('\'') {
+            Some(remainder) => {
                 literal.push('\'');
-                rest = behind;
+                rest = remainder;
             }
             None => return Some(literal),
         }

@@ -70,8 +70,8 @@ async fn search(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal>
 async fn follow(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal> {
     let Query { source, cursor, mut selector, .. } = query;
     let mut live = Live::open(&source, cursor).await?;
-    let mut told = live_progress(Tally::default(), 0).into_string();
-    let mut told_at = None::<Instant>;
+    let mut last_status = live_progress(Tally::default(), 0).into_string();
+    let mut last_status_at = None::<Instant>;
     loop {
         let due = Instant::now() + LIVE_INTERVAL;
         let mut sample = Sample::new(LIVE_ROWS_MAX);
@@ -86,9 +86,11 @@ async fn follow(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal>
             (sample.offered > 0).then(|| Edit::Prepend(ROWS, newest_first(&sample))),
         );
         let progress = html! { (live_progress(selector.tally, live.lag())) (rows::warnings(live.gaps(), &selector)) };
-        if progress.0 != told && told_at.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL) {
-            told = progress.0.clone();
-            told_at = Some(Instant::now());
+        if progress.0 != last_status
+            && last_status_at.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL)
+        {
+            last_status = progress.0.clone();
+            last_status_at = Some(Instant::now());
             edits.push(Edit::Fill(PROGRESS, progress));
         }
         if !edits.is_empty() {

@@ -16,8 +16,8 @@ use crate::streams::Outlet;
 use crate::visit::{Answer, Visit};
 
 /// Maximum records per chunk of the file, and the time allowed for finding them.
-const PIECE_RECORDS_MAX: usize = 1000;
-const PIECE_PATIENCE: Duration = Duration::from_secs(1);
+const CHUNK_RECORDS_MAX: usize = 1000;
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An export format.
 struct Kind {
@@ -82,7 +82,7 @@ async fn piece(
     selector: &mut Selector,
     kind: &Kind,
 ) -> Result<String, Refusal> {
-    let records = search.step(selector, PIECE_RECORDS_MAX, PIECE_PATIENCE).await?;
+    let records = search.step(selector, CHUNK_RECORDS_MAX, CHUNK_TIMEOUT).await?;
     if let Some(gap) = search.gaps().pop() {
         let refusal = Refusal::new(
             StatusCode::SERVICE_UNAVAILABLE,

@@ -21,8 +21,8 @@ use crate::visit::{Answer, Visit};
 
 /// Time budget for the initial rows, with and without a filter. Without a filter, only slow brokers
 /// exhaust the budget.
-const SEARCH_PATIENCE: Duration = Duration::from_millis(300);
-const LIST_PATIENCE: Duration = Duration::from_secs(3);
+const SEARCH_TIMEOUT: Duration = Duration::from_millis(300);
+const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) const FORMATS: [(&str, &str); 4] =
     [("", "Automatic"), ("text", "Text"), ("json", "JSON"), ("hex", "Hex")];
@@ -107,7 +107,7 @@ async fn found(visit: &Visit, topic: &Topic) -> Result<Markup, Refusal> {
     let (mut search, mut selector) = query.open().await?;
     let rows = Rows::new(visit, topic);
     let mut shown = Vec::new();
-    let due = Instant::now() + if selector.filters() { SEARCH_PATIENCE } else { LIST_PATIENCE };
+    let due = Instant::now() + if selector.filters() { SEARCH_TIMEOUT } else { LIST_TIMEOUT };
     let wanted =
         |selector: &Selector| (ROWS_MAX as u64).saturating_sub(selector.tally.matched) as usize;
     while wanted(&selector) > 0 && !search.is_done() && Instant::now() < due {
@@ -130,9 +130,9 @@ async fn found(visit: &Visit, topic: &Topic) -> Result<Markup, Refusal> {
         let reason = no_records(visit, topic, &source, start).await?;
         return Ok(html! { p.empty { (reason) } });
     }
-    let goes_on = !search.is_done() && wanted(&selector) > 0;
-    let stream =
-        goes_on.then(|| stream.with("resume", query::position(selector.tally, &search.cursor())));
+    let is_searching = !search.is_done() && wanted(&selector) > 0;
+    let stream = is_searching
+        .then(|| stream.with("resume", query::position(selector.tally, &search.cursor())));
     Ok(html! {
         p.facts id=(PROGRESS) role="status" data-events=[stream] { (rows::progress(&search, &selector, start)) }
         (table)

@@ -26,10 +26,10 @@ pub(super) const REPEAT: &str = "repeat";
 const RECORDS_MAX: usize = 100_000;
 const BYTES_MAX: usize = 32 << 20;
 /// How long to wait for the brokers to acknowledge the records.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Prefixes of headers that describe a record's original delivery: tracing, replication and
 /// dead-letter metadata.
-const OF_FIRST_WAY: [&str; 8] = [
+const DELIVERY_HEADER_PREFIXES: [&str; 8] = [
     "traceparent",
     "tracestate",
     "b3",
@@ -127,7 +127,7 @@ pub(super) fn repeat_form(visit: &Visit, topic: &Topic, record: &Record) -> Mark
     }
     let is_kept = |index: usize, name: &str| match visit.action() {
         REPEAT => visit.asked.values("header").any(|kept| kept == index.to_string()),
-        _ => !OF_FIRST_WAY.iter().any(|start| name.to_lowercase().starts_with(start)),
+        _ => !DELIVERY_HEADER_PREFIXES.iter().any(|start| name.to_lowercase().starts_with(start)),
     };
     visit.folded_form("Produce again", REPEAT, html! {
         @if is_masked { input type="hidden" name="topic" value=(&*topic.name); }
@@ -192,7 +192,7 @@ async fn encoder(
         Err(error) => error,
     };
     // If the topic's last record has no schema, assume that the topic does not use the registry.
-    if matches!(error, EncodeError::RegistryAway(_)) {
+    if matches!(error, EncodeError::RegistryUnavailable(_)) {
         let isolation = IsolationLevel::ReadCommitted;
         let source = Source {
             admin: visit.admin().clone(),
@@ -257,8 +257,8 @@ async fn write(visit: &Visit, records: Vec<ProducerRecord>) -> Result<String, Re
     let config = ProducerConfig {
         client: client.clone(),
         create_topics: false,
-        max_block: PATIENCE,
-        delivery_timeout: PATIENCE,
+        max_block: WAIT_TIMEOUT,
+        delivery_timeout: WAIT_TIMEOUT,
         // Leave size enforcement to the topic's own limit.
         request_size_max: BYTES_MAX,
         buffer_memory: BYTES_MAX,
@@ -285,7 +285,7 @@ async fn write(visit: &Visit, records: Vec<ProducerRecord>) -> Result<String, Re
         }
     }
     // Every delivery has already completed, so a close error is irrelevant.
-    let _ = producer.close(PATIENCE).await;
+    let _ = producer.close(WAIT_TIMEOUT).await;
     match (failure, &written[..]) {
         (Some(error), []) => Err(error.into()),
         (Some(error), _) => Err(Refusal::from(error).hint(format!(

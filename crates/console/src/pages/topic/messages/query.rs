@@ -35,14 +35,15 @@ impl Query {
         let mut query = Self {
             source: source(visit, topic)?,
             start,
-            cursor: Cursor::parse(visit.text(CURSOR)).ok_or_else(no_place)?,
+            cursor: Cursor::parse(visit.text(CURSOR)).ok_or_else(invalid_position)?,
             selector: selector(visit, topic, filter)?,
         };
         if is_live(visit) {
             (query.start, query.cursor) = Default::default();
         }
         if let Some(position) = visit.given("resume") {
-            (query.selector.tally, query.cursor) = resumed(position).ok_or_else(no_place)?;
+            (query.selector.tally, query.cursor) =
+                resumed(position).ok_or_else(invalid_position)?;
         }
         Ok(query)
     }
@@ -106,6 +107,6 @@ fn resumed(position: &str) -> Option<(Tally, Cursor)> {
     Some((tally, Cursor::parse(parts.next()?)?))
 }
 
-fn no_place() -> Refusal {
+fn invalid_position() -> Refusal {
     Refusal::mistake("The URL has an invalid position in the topic.").hint("Search again.")
 }

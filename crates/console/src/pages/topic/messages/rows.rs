@@ -95,11 +95,11 @@ pub(super) fn table(rows: Markup) -> Markup {
 /// Renders a search's progress line.
 pub(super) fn progress(search: &Search, selector: &Selector, start: Start) -> Markup {
     let tally = selector.tally;
-    let goes_on = !search.is_done() && tally.matched < ROWS_MAX as u64;
+    let is_searching = !search.is_done() && tally.matched < ROWS_MAX as u64;
     html! {
         @if selector.filters() { span { b { (count(tally.matched)) } " found" } " " }
         span {
-            @if goes_on { "Searching: " }
+            @if is_searching { "Searching: " }
             (counted(tally.read, "record")) " read"
             @if search.is_done() { ", to the end" }
             @else if let Some(reached_ms) = search.reached_ms() {

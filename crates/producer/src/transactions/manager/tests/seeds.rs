@@ -9,7 +9,7 @@ use super::*;
 const SEEDS: std::ops::Range<u64> = 0..2000;
 const PARTITIONS: u64 = 4;
 /// Number of steps within which a call must complete after message loss stops.
-const PATIENCE: u32 = 100;
+const RECOVERY_STEPS_MAX: u32 = 100;
 
 /// A transaction's coordinator, and the leaders of its partitions.
 struct Coordinator {
@@ -119,14 +119,14 @@ impl Run {
     }
 
     fn finish(&mut self, call: &Call) -> Result<(), Error> {
-        for _ in 0..PATIENCE {
+        for _ in 0..RECOVERY_STEPS_MAX {
             if let Some(result) = call.result() {
                 return result;
             }
             self.step();
         }
         self.losses = 0;
-        for _ in 0..PATIENCE {
+        for _ in 0..RECOVERY_STEPS_MAX {
             self.step();
         }
         call.result().expect("it ends when nothing is lost")
@@ -170,7 +170,7 @@ impl Run {
 }
 
 #[test]
-fn transactions_end_whatever_gets_lost() {
+fn transactions_complete_despite_message_loss() {
     for seed in SEEDS {
         let dice = SeededRandom::new(seed);
         let version = i16::try_from(dice.below(3)).expect("small");

@@ -26,7 +26,7 @@ pub(in crate::schema::protobuf) fn source(
 ) -> Outcome<Source> {
     let scope =
         Scope { package: source.package.as_deref().unwrap_or_default(), messages: Vec::new() };
-    let at = Place { names, text, scope };
+    let at = Normalizer { names, text, scope };
     let services = source.services.iter().map(|service| at.service(service));
     Ok(Source {
         syntax: source.syntax.clone().filter(|syntax| syntax == "proto3"),
@@ -48,13 +48,13 @@ fn distinct(files: &[String]) -> Vec<String> {
 }
 
 /// Normalizes the declarations in one scope, which is a file or a message.
-struct Place<'n> {
+struct Normalizer<'n> {
     names: &'n Names<'n>,
     text: &'n str,
     scope: Scope<'n>,
 }
 
-impl Place<'_> {
+impl Normalizer<'_> {
     /// Rejects the schema with `problem`, prefixed with the line and column if the offset is known.
     fn refuse<T>(&self, place: Option<usize>, problem: &str) -> Outcome<T> {
         let place = place
@@ -78,7 +78,7 @@ impl Place<'_> {
         let types = types.iter().filter(|kind| !is_entry(kind));
         types
             .map(|kind| {
-                let inside = Place {
+                let inside = Normalizer {
                     names: self.names,
                     text: self.text,
                     scope: self.scope.inside(kind.name()),

@@ -294,7 +294,7 @@ impl Reader<'_> {
     fn import(&mut self, source: &mut Source) -> Outcome<()> {
         let is_quoted = matches!(self.peek()?, '"' | '\'');
         let word = if is_quoted { "" } else { self.word()? };
-        let file = tidied(&self.quoted()?);
+        let file = normalize_path(&self.quoted()?);
         match word {
             "" => source.imports.push(file),
             "public" => source.public_imports.push(file),
@@ -528,7 +528,7 @@ impl Reader<'_> {
 }
 
 /// Removes empty and `.` segments from an import path, and converts backslashes to slashes.
-fn tidied(path: &str) -> String {
+fn normalize_path(path: &str) -> String {
     let path = path.replace('\\', "/");
     let steps: Vec<&str> =
         path.split('/').filter(|step| !step.is_empty() && *step != ".").collect();

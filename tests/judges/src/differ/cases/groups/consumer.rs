@@ -98,11 +98,11 @@ fn wrong_beats() -> Case {
     for (name, request) in requests {
         for version in [0, BEAT] {
             let request = request.clone();
-            case.ask(version, name, move |_| request.clone()).patient();
+            case.ask(version, name, move |_| request.clone()).retry_while_busy();
         }
     }
     case.ask(0, "a member id of the coordinator's", |_| first("made", ""))
-        .patient()
+        .retry_while_busy()
         .learn("made", "memberId");
     case.ask(0, "beats with it", |known| later("made", &known.text("made"), 1));
     case
@@ -112,7 +112,7 @@ fn life() -> Case {
     const GROUP: &str = "consumer-life";
     let mut case = Case::new("the life of a member of the consumer protocol");
     case.topic("consumed", 3, &[]);
-    beat(&mut case, "joins", first(GROUP, "m")).patient();
+    beat(&mut case, "joins", first(GROUP, "m")).retry_while_busy();
     beat(&mut case, "beats", later(GROUP, "m", 2));
     beat(&mut case, "joins again", first(GROUP, "m"));
     for epoch in [1, 3] {
@@ -245,7 +245,7 @@ fn static_member() -> Case {
         instance_id: some("i"),
         ..request
     };
-    beat(&mut case, "joins", owned(first(GROUP, "one"))).patient();
+    beat(&mut case, "joins", owned(first(GROUP, "one"))).retry_while_busy();
     beat(&mut case, "another one takes its place too early", owned(first(GROUP, "two")));
     beat(&mut case, "another one beats", owned(later(GROUP, "two", 2)));
     beat(&mut case, "another one leaves", owned(later(GROUP, "two", -1)));
@@ -275,7 +275,7 @@ fn expressions() -> Case {
         ..first(GROUP, "m")
     };
     for wrong in ["(", "[a", "*", "a**", "a{2,1}", "\\k", "(?=a)", "a{1001}"] {
-        beat(&mut case, &format!("joins with {wrong:?}"), with(wrong)).patient();
+        beat(&mut case, &format!("joins with {wrong:?}"), with(wrong)).retry_while_busy();
     }
     beat(&mut case, "joins", with("consum.d"));
     describe(&mut case, "the topics are found", &[GROUP])
@@ -305,7 +305,7 @@ fn mixed() -> Case {
         }],
         ..join(GROUP, member)
     };
-    beat(&mut case, "a consumer joins", first(GROUP, "m")).patient();
+    beat(&mut case, "a consumer joins", first(GROUP, "m")).retry_while_busy();
     case.ask(9, "a classic member asks for an id", move |_| classic(String::new()))
         .learn("classic", "memberId");
     case.ask(9, "a classic member of another type joins", move |_| JoinGroupRequest {

@@ -69,7 +69,7 @@ fn of_groups(settings: &'static str) -> Case {
     let mut case = Case::under(settings, "offsets that expire");
     coordinated(&mut case, Coordinated::Group, GROUP);
     case.topic(TOPIC, 2, &[]);
-    case.ask(COMMIT, "one that is kept", |_| commit(GROUP, 1, -1)).patient();
+    case.ask(COMMIT, "one that is kept", |_| commit(GROUP, 1, -1)).retry_while_busy();
     case.ask(COMMIT, "one that is kept for long", |_| commit(GROUP, 0, 3_600_000));
     case.ask(8, "both are there", |_| fetch(GROUP));
     case.ask(COMMIT, "one that goes", |_| commit(GROUP, 0, 1));
@@ -110,7 +110,7 @@ fn of_transactions(settings: &'static str) -> Case {
     coordinated(&mut case, Coordinated::Transaction, GROUP);
     init(&mut case, GROUP);
     case.ask(4, "the group is added", |known| add_offsets_request(GROUP, own(known, GROUP), GROUP))
-        .patient();
+        .retry_while_busy();
     case.ask(3, "commits", |known| {
         let (producer_id, producer_epoch) = own(known, GROUP);
         TxnOffsetCommitRequest {

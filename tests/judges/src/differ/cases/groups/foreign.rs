@@ -72,7 +72,7 @@ fn beats() -> Case {
         ..member(name, 0)
     };
     case.ask(1, "f joins", move |_| joins("f", None))
-        .patient()
+        .retry_while_busy()
         .learn("foreign.epoch", "memberEpoch");
     case.ask(1, "g joins", move |_| joins("g", some("instance").as_deref()));
     for (name, delta) in STRANGERS {
@@ -244,7 +244,7 @@ fn transactional_commits() -> Case {
     coordinated(&mut case, Coordinated::Transaction, GROUP);
     init(&mut case, GROUP);
     case.ask(4, "the group is added", |known| add_offsets_request(GROUP, own(known, GROUP), GROUP))
-        .patient();
+        .retry_while_busy();
     for instance in [None, Some("instance"), Some("no-instance")] {
         for (name, delta) in STRANGERS {
             let what = format!("{name:?} commits as {instance:?}, {delta} off");

@@ -54,7 +54,7 @@ fn partitions() -> Case {
     coordinated(&mut case, Coordinated::Group, "large");
     case.topic(TOPIC, 2, &[]);
     for version in [2, 7, 9] {
-        case.ask(version, "are committed", |_| commit(MANY, false)).patient();
+        case.ask(version, "are committed", |_| commit(MANY, false)).retry_while_busy();
     }
     for version in [1, 7] {
         case.ask(version, "are fetched", |_| OffsetFetchRequest {
@@ -101,7 +101,7 @@ fn committed_in_transaction(case: &mut Case, count: i32, is_one: bool) {
     case.ask(4, "the group is added", |known| {
         add_offsets_request("large", own(known, "large"), "large")
     })
-    .patient();
+    .retry_while_busy();
     case.ask(3, &format!("{count} are committed in a transaction"), move |known| {
         let (producer_id, producer_epoch) = own(known, "large");
         let partition = |index| TxnOffsetCommitRequestPartition {

@@ -75,7 +75,7 @@ fn beat(group: &str, member: String, generation_id: i32) -> HeartbeatRequest {
 
 /// Joins a group as its only member and receives the assignment.
 pub fn alone(case: &mut Case, group: &'static str, member: &'static str) {
-    ask_join(case, group, "asks for a member id", "").patient().learn(member, "memberId");
+    ask_join(case, group, "asks for a member id", "").retry_while_busy().learn(member, "memberId");
     ask_join(case, group, "joins", member);
     case.ask(SYNC, "gets its assignment", move |known| sync(group, known.text(member), 1));
 }
@@ -83,7 +83,9 @@ pub fn alone(case: &mut Case, group: &'static str, member: &'static str) {
 /// Like `alone`, but joins in one step, for groups that end up empty.
 pub fn alone_at_once(case: &mut Case, group: &'static str, member: &'static str) {
     let name = "joins without having asked for a member id";
-    case.ask(3, name, move |_| join(group, String::new())).patient().learn(member, "memberId");
+    case.ask(3, name, move |_| join(group, String::new()))
+        .retry_while_busy()
+        .learn(member, "memberId");
     case.ask(SYNC, "gets its assignment", move |known| sync(group, known.text(member), 1));
 }
 

@@ -142,7 +142,7 @@ impl Group<'_> {
                     ..beat(group, member, 0)
                 }
             })
-            .patient()
+            .retry_while_busy()
             .learn(&format!("{member}.epoch"), "memberEpoch")
     }
 
@@ -294,7 +294,7 @@ fn upgrade(settings: &'static str) -> Case {
     let mut case = Case::under(settings, "a consumer in a classic group");
     let mut group = Group { case: &mut case, id: "up" };
     group.begin();
-    group.classic("c", "").patient();
+    group.classic("c", "").retry_while_busy();
     group.classic_joins("c", &[]);
     group.classic_syncs("c", &[("c", &[0, 1, 2, 3])]);
     group.consumer("n", TOPIC);
@@ -428,7 +428,7 @@ fn waiting(settings: &'static str) -> Case {
     let mut case = Case::under(settings, "a consumer among members that wait");
     let mut group = Group { case: &mut case, id: "waiting" };
     group.begin();
-    group.classic("c", "").patient();
+    group.classic("c", "").retry_while_busy();
     group.classic_joins("c", &[]);
     group.classic("d", "");
     group.classic_joins("d", &[]).on("d").begin();
@@ -457,7 +457,7 @@ fn foreign(settings: &'static str) -> Case {
     for (name, id, assigned) in assignments {
         let mut group = Group { case: &mut case, id };
         group.begin();
-        group.classic("c", "").patient();
+        group.classic("c", "").retry_while_busy();
         group.classic_joins("c", &[]);
         group.case.ask(SYNC, name, move |known| SyncGroupRequest {
             group_id: text(id),

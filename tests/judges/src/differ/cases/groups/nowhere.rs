@@ -7,8 +7,8 @@ use crate::differ::book::{Case, unknown_id};
 use crate::differ::cases::batches::{Producer, transactional};
 use crate::differ::cases::terms::{some, text};
 use crate::differ::cases::transactions::terms::{
-    PRODUCE_V1, PRODUCE_V2, Places, add_offsets_request, add_request, end_request, init_request,
-    produce_request,
+    PRODUCE_V1, PRODUCE_V2, PartitionsByTopic, add_offsets_request, add_request, end_request,
+    init_request, produce_request,
 };
 use ottla_wire::Uuid;
 use ottla_wire::messages::leave_group_request::MemberIdentity;
@@ -263,7 +263,7 @@ fn transactions() -> Case {
                 ..init_request(id)
             });
         }
-        let lists: [(&str, Places<'static>); 3] = [
+        let lists: [(&str, PartitionsByTopic<'static>); 3] = [
             ("a partition", &[(TOPIC, &[0])]),
             ("one that is not there", &[(TOPIC, &[0, 9])]),
             ("nothing", &[]),

@@ -38,7 +38,7 @@ fn prepared() -> Case {
         coordinator_keys: vec![format!("any:{}:0", unknown_id())],
         ..Default::default()
     })
-    .patient();
+    .retry_while_busy();
     for step in &mut case.steps {
         step.is_setup = true;
     }

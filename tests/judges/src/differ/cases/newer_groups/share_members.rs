@@ -82,7 +82,7 @@ fn refusals() -> Case {
         ("leaves a group that is not there", Request { member_epoch: -1, ..good() }),
     ];
     for (name, request) in requests {
-        beat(&mut case, name, request).patient();
+        beat(&mut case, name, request).retry_while_busy();
     }
     for groups in [&[][..], &[""], &["unshared"], &["unshared", "", "unshared"]] {
         case.ask(1, &format!("describes {groups:?}"), move |_| ShareGroupDescribeRequest {

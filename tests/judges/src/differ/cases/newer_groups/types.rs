@@ -48,7 +48,7 @@ pub fn cases() -> Vec<Case> {
     deleted(&mut case, "with members");
 
     case.restart();
-    case.ask(9, "the groups are loaded", |_| fetch(SIMPLE)).patient().is_setup = true;
+    case.ask(9, "the groups are loaded", |_| fetch(SIMPLE)).retry_while_busy().is_setup = true;
     share::beat(&mut case, "the share group goes on", share::later(SHARE, "a", 2));
     streams::beat(&mut case, "the streams group goes on", streams::later(STREAMS, "a", 2));
     streams::described(&mut case, "after a start", STREAMS);

@@ -36,7 +36,7 @@ fn coordinators() -> Case {
         coordinator_keys: vec![text("first-of-all")],
         ..Default::default()
     })
-    .patient();
+    .retry_while_busy();
     alone(&mut case, "first-of-all", "first");
     case
 }
@@ -49,7 +49,7 @@ pub fn before_groups() -> Case {
         case.ask(version, "adds a group", |known| {
             add_offsets_request("early", own(known, "early"), "early-group")
         })
-        .patient();
+        .retry_while_busy();
     }
     for version in [0, 3, 5] {
         case.ask(version, "commits an offset", |known| {
@@ -126,9 +126,9 @@ fn returning() -> Case {
     init(&mut case, "back");
     case.ask(5, "with an epoch to come", move |known| with(known, 0, 1));
     case.ask(5, "with an epoch far ahead", move |known| with(known, 0, 50));
-    case.ask(5, "with its own", move |known| with(known, 0, 0)).patient();
-    case.ask(3, "with the one before", move |known| with(known, 0, -1)).patient();
-    case.ask(4, "with the one before", move |known| with(known, 0, -1)).patient();
+    case.ask(5, "with its own", move |known| with(known, 0, 0)).retry_while_busy();
+    case.ask(3, "with the one before", move |known| with(known, 0, -1)).retry_while_busy();
+    case.ask(4, "with the one before", move |known| with(known, 0, -1)).retry_while_busy();
     init(&mut case, "back");
     case.ask(3, "with one long gone", move |known| with(known, 0, -2));
     case.ask(4, "with one long gone", move |known| with(known, 0, -2));
@@ -146,16 +146,16 @@ fn every_version() -> Case {
         case.ask(version, "adds a partition", move |known| {
             add_request(version, id, own(known, id), &[("txn-every", &[0])])
         })
-        .patient();
+        .retry_while_busy();
         let spot = Spot { topic: "txn-every", index: 0, sequence: 0 };
         write(&mut case, version + 3, id, spot);
         case.ask(version.min(4), "adds a group", move |known| {
             add_offsets_request(id, own(known, id), "txn-every")
         })
-        .patient();
+        .retry_while_busy();
         describe(&mut case, id);
         case.ask(version, "ends", move |known| end_request(id, own(known, id), version % 2 == 0))
-            .patient();
+            .retry_while_busy();
         ended(&mut case, id, version % 2 == 0);
         for isolation in [0, 1] {
             case.ask(version + 4, &format!("is read, isolation {isolation}"), move |_| {
@@ -203,7 +203,7 @@ fn ends() -> Case {
                 case.ask(version, &name, move |known| {
                     end_request("ends", own(known, "ends"), again)
                 })
-                .patient();
+                .retry_while_busy();
             }
         }
     }
@@ -230,28 +230,28 @@ fn bumping_ends() -> Case {
                 let (id, epoch) = own(known, "bumps");
                 end_request("bumps", (id, epoch - 1), again)
             })
-            .patient();
+            .retry_while_busy();
             let old = format!("the epoch before ends again, {again} after {committed}, old");
             case.ask(END_V1, &old, move |known| {
                 let (id, epoch) = own(known, "bumps");
                 end_request("bumps", (id, epoch - 1), again)
             })
-            .patient();
+            .retry_while_busy();
         }
         let new = format!("commits nothing after {committed}");
         case.ask(END_V2, &new, move |known| end_request("bumps", own(known, "bumps"), true))
-            .patient();
+            .retry_while_busy();
         init(&mut case, "bumps");
         let new = format!("aborts nothing after {committed}");
         case.ask(END_V2, &new, move |known| end_request("bumps", own(known, "bumps"), false))
-            .patient()
+            .retry_while_busy()
             .learn("bumps.epoch", "producerEpoch");
         describe(&mut case, "bumps");
     }
     case.ask(3, "mixes the versions: adds", |known| {
         add_request(3, "bumps", own(known, "bumps"), &[("txn-bumps", &[0])])
     })
-    .patient();
+    .retry_while_busy();
     end_and_bump(&mut case, "bumps", true);
     case
 }

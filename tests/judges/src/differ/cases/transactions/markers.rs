@@ -13,7 +13,11 @@ pub fn cases() -> Vec<Case> {
     vec![markers(), wrong_markers()]
 }
 
-fn marker(producer: (i64, i16), places: Places<'_>, committed: bool) -> WritableTxnMarker {
+fn marker(
+    producer: (i64, i16),
+    places: PartitionsByTopic<'_>,
+    committed: bool,
+) -> WritableTxnMarker {
     WritableTxnMarker {
         producer_id: producer.0,
         producer_epoch: producer.1,
@@ -83,7 +87,7 @@ fn markers() -> Case {
 
 fn wrong_markers() -> Case {
     let mut case = Case::new("markers for what is not there");
-    let places: [Places<'static>; 11] = [
+    let places: [PartitionsByTopic<'static>; 11] = [
         &[("no-such-topic", &[0])],
         &[(TOPIC, &[7])],
         &[(TOPIC, &[-1])],

@@ -93,13 +93,13 @@ fn every_version() -> Case {
         case.ask(version.min(4), "the group is added", |known| {
             add_offsets_request("offsets", own(known, "offsets"), "txn-group")
         })
-        .patient();
+        .retry_while_busy();
         case.ask(version, "commits", move |known| {
             let offset = i64::from(version) + 10;
             let partitions = vec![partition(0, offset), partition(2, offset)];
             commit(("offsets", "txn-group"), own(known, "offsets"), TOPIC, partitions)
         })
-        .patient();
+        .retry_while_busy();
         committed(&mut case, "txn-group", &format!("before the end, version {version}"));
         end(&mut case, "offsets", version % 2 == 0);
         committed(&mut case, "txn-group", &format!("after the end, version {version}"));
@@ -114,7 +114,7 @@ fn pending() -> Case {
     case.ask(4, "the group is added", |known| {
         add_offsets_request("pending", own(known, "pending"), "pending-group")
     })
-    .patient();
+    .retry_while_busy();
     case.ask(COMMIT_V1, "commits", |known| {
         let partitions = vec![partition(0, 5), partition(1, 6)];
         commit(("pending", "pending-group"), own(known, "pending"), TOPIC, partitions)
@@ -175,7 +175,7 @@ fn deleted() -> Case {
     case.ask(4, "another group is added", |known| {
         add_offsets_request("pending", own(known, "pending"), "pending-too")
     })
-    .patient();
+    .retry_while_busy();
     case.ask(COMMIT_V1, "commits again", |known| {
         let partitions = vec![partition(0, 5)];
         commit(("pending", "pending-too"), own(known, "pending"), TOPIC, partitions)
@@ -199,7 +199,7 @@ fn of_a_deleted_topic() -> Case {
     case.ask(4, "the group is added", |known| {
         add_offsets_request("topic-gone", own(known, "topic-gone"), "topic-gone")
     })
-    .patient();
+    .retry_while_busy();
     case.ask(COMMIT_V1, "commits", |known| {
         let partitions = vec![partition(0, 5), partition(1, 6)];
         commit(("topic-gone", "topic-gone"), own(known, "topic-gone"), GONE, partitions)
@@ -237,7 +237,7 @@ fn refused() -> Case {
         case.ask(4, "the group is added", |known| {
             add_offsets_request("refused", own(known, "refused"), "refused-group")
         })
-        .patient();
+        .retry_while_busy();
     };
     let good = |known: &Known| {
         let partitions = vec![partition(0, 1)];
@@ -308,7 +308,7 @@ fn of_members() -> Case {
     case.ask(4, "the group is added", |known| {
         add_offsets_request("member", own(known, "member"), GROUP)
     })
-    .patient();
+    .retry_while_busy();
     let as_member = |known: &Known, generation: i32| TxnOffsetCommitRequest {
         generation_id_or_member_epoch: generation,
         member_id: known.text("m"),
@@ -355,13 +355,13 @@ fn implicit() -> Case {
     };
     case.ask(COMMIT_V2, "with an epoch too new", move |known| good(known, 1));
     describe(&mut case, "adding");
-    case.ask(COMMIT_V2, "commits", move |known| good(known, 0)).patient();
+    case.ask(COMMIT_V2, "commits", move |known| good(known, 0)).retry_while_busy();
     describe(&mut case, "adding");
     committed(&mut case, "adding-group", "while it is open");
     end_and_bump(&mut case, "adding", true);
     committed(&mut case, "adding-group", "at last");
     case.ask(COMMIT_V2, "with the epoch before", move |known| good(known, -1));
-    case.ask(COMMIT_V2, "again", move |known| good(known, 0)).patient();
+    case.ask(COMMIT_V2, "again", move |known| good(known, 0)).retry_while_busy();
     end_and_bump(&mut case, "adding", false);
     committed(&mut case, "adding-group", "after an abort");
     case

@@ -53,7 +53,7 @@ fn wrong_producers() -> Case {
 fn wrong_places() -> Case {
     let mut case = Case::new("partitions that can't be added");
     init(&mut case, "places");
-    let places: [Places<'static>; 14] = [
+    let places: [PartitionsByTopic<'static>; 14] = [
         &[("no-such-topic", &[0])],
         &[("txn-add", &[2])],
         &[("txn-add", &[-1])],
@@ -122,7 +122,7 @@ fn verify(
 fn verification() -> Case {
     let mut case = Case::new("partitions that are verified");
     init(&mut case, "verify");
-    let places: [Places<'static>; 6] = [
+    let places: [PartitionsByTopic<'static>; 6] = [
         &[("txn-several", &[0])],
         &[("txn-several", &[0, 1])],
         &[("no-such-topic", &[0])],

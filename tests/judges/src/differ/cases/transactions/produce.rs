@@ -97,7 +97,7 @@ fn implicit() -> Case {
     case.ask(END_V2, "aborts what it may have", |known| {
         end_request("joins", own(known, "joins"), false)
     })
-    .patient();
+    .retry_while_busy();
     case
 }
 

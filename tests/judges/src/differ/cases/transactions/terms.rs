@@ -25,7 +25,7 @@ pub const PRODUCE_V2: i16 = 12;
 pub const END_V2: i16 = 5;
 
 /// Topics with some of their partitions.
-pub type Places<'a> = &'a [(&'a str, &'a [i32])];
+pub type PartitionsByTopic<'a> = &'a [(&'a str, &'a [i32])];
 
 pub fn producer_id(known: &Known, name: &str) -> i64 {
     known.number(&format!("{name}.id"))
@@ -51,12 +51,12 @@ pub fn init(case: &mut Case, transactional_id: &'static str) {
     case.ask(5, &format!("{transactional_id} gets its producer id"), move |_| {
         init_request(transactional_id)
     })
-    .patient()
+    .retry_while_busy()
     .learn(&format!("{transactional_id}.id"), "producerId")
     .learn(&format!("{transactional_id}.epoch"), "producerEpoch");
 }
 
-pub fn topics(places: Places<'_>) -> Vec<AddPartitionsToTxnTopic> {
+pub fn topics(places: PartitionsByTopic<'_>) -> Vec<AddPartitionsToTxnTopic> {
     places
         .iter()
         .map(|(name, partitions)| AddPartitionsToTxnTopic {
@@ -72,7 +72,7 @@ pub fn add_request(
     version: i16,
     transactional_id: &str,
     producer: (i64, i16),
-    places: Places<'_>,
+    places: PartitionsByTopic<'_>,
 ) -> AddPartitionsToTxnRequest {
     let (producer_id, producer_epoch) = producer;
     if version >= 4 {
@@ -90,7 +90,7 @@ pub fn add_request(
 pub fn transaction(
     transactional_id: &str,
     (producer_id, producer_epoch): (i64, i16),
-    places: Places<'_>,
+    places: PartitionsByTopic<'_>,
 ) -> AddPartitionsToTxnTransaction {
     AddPartitionsToTxnTransaction {
         transactional_id: transactional_id.to_owned(),
@@ -111,11 +111,11 @@ pub fn own(known: &Known, name: &str) -> (i64, i16) {
 }
 
 /// Adds partitions to the transaction that is open, or opens one.
-pub fn add(case: &mut Case, transactional_id: &'static str, places: Places<'static>) {
+pub fn add(case: &mut Case, transactional_id: &'static str, places: PartitionsByTopic<'static>) {
     case.ask(3, &format!("{transactional_id} adds {places:?}"), move |known| {
         add_request(3, transactional_id, own(known, transactional_id), places)
     })
-    .patient();
+    .retry_while_busy();
 }
 
 pub fn add_offsets_request(
@@ -152,7 +152,7 @@ pub fn end(case: &mut Case, transactional_id: &'static str, committed: bool) {
     case.ask(END_V1, &name, move |known| {
         end_request(transactional_id, own(known, transactional_id), committed)
     })
-    .patient();
+    .retry_while_busy();
     ended(case, transactional_id, committed);
 }
 
@@ -163,7 +163,7 @@ pub fn end_and_bump(case: &mut Case, transactional_id: &'static str, committed: 
     case.ask(END_V2, &name, move |known| {
         end_request(transactional_id, own(known, transactional_id), committed)
     })
-    .patient()
+    .retry_while_busy()
     .learn(&format!("{transactional_id}.id"), "producerId")
     .learn(&format!("{transactional_id}.epoch"), "producerEpoch");
     ended(case, transactional_id, committed);
@@ -229,7 +229,7 @@ pub fn write<'a>(
         let batch = transactional(2, Producer { id, epoch, sequence });
         produce_request(Some(transactional_id), topic, index, batch)
     })
-    .patient()
+    .retry_while_busy()
 }
 
 /// Returns a sessionless fetch request for one partition.

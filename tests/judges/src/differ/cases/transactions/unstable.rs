@@ -44,11 +44,11 @@ fn two_phases(settings: &'static str) -> Case {
         [(60_000, false), (60_000, true), (0, true), (i32::MAX, true), (i32::MAX, false)]
     {
         let name = format!("in {timeout_ms} ms, two phases {two}");
-        case.ask(INIT, &name, move |_| asked("two", timeout_ms, two, false)).patient();
+        case.ask(INIT, &name, move |_| asked("two", timeout_ms, two, false)).retry_while_busy();
     }
     case.ask(INIT, "keeps what an empty id has", move |_| asked("", 60_000, true, true));
     case.ask(INIT, "two phases", move |_| asked("two", 0, true, false))
-        .patient()
+        .retry_while_busy()
         .learn("two.id", "producerId")
         .learn("two.epoch", "producerEpoch");
     describe(&mut case, "two");
@@ -58,7 +58,7 @@ fn two_phases(settings: &'static str) -> Case {
     write(&mut case, PRODUCE_V2, "two", Spot { topic: TOPIC, index: 0, sequence: 0 });
     case.ask(INIT, "another comes", move |_| asked("two", 0, true, false));
     case.ask(INIT, "another has come", move |_| asked("two", 0, true, false))
-        .patient()
+        .retry_while_busy()
         .learn("two.epoch", "producerEpoch");
     describe(&mut case, "two");
     case
@@ -79,7 +79,7 @@ fn late(settings: &'static str) -> Case {
         case.ask(init_version, &format!("{id} gets its producer id"), move |_| {
             InitProducerIdRequest { transaction_timeout_ms: 1_000, ..init_request(id) }
         })
-        .patient()
+        .retry_while_busy()
         .learn(&format!("{id}.id"), "producerId")
         .learn(&format!("{id}.epoch"), "producerEpoch");
         if version == PRODUCE_V1 {

@@ -103,7 +103,7 @@ fn of_level(level: i16) -> Vec<Case> {
             for (worn, producer_id) in worn(level, epoch, state).iter().zip(&mut producer_ids) {
                 written(&mut first, worn, producer_id, level);
                 describe(&mut case, worn.id)
-                    .patient()
+                    .retry_while_busy()
                     .learn(&format!("{}.id", worn.id), "transactionStates[0].producerId")
                     .learn(&format!("{}.epoch", worn.id), "transactionStates[0].producerEpoch");
                 acted(&mut case, worn);
@@ -166,10 +166,10 @@ fn acted(case: &mut Case, worn: &Worn) {
     // The producer retries as if the response had been lost, and then another producer takes over.
     if let Act::Ends(version, committed) | Act::Writes(version, committed) = worn.act {
         case.ask(version, "ends again", move |known| end_request(id, own(known, id), committed))
-            .patient();
+            .retry_while_busy();
     }
-    describe(case, id).patient();
-    case.ask(5, "the next one comes", move |_| init_request(id)).patient();
+    describe(case, id).retry_while_busy();
+    case.ask(5, "the next one comes", move |_| init_request(id)).retry_while_busy();
     describe(case, id);
 }
 

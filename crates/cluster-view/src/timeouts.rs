@@ -9,9 +9,9 @@ use ottla_client::cluster::Topics;
 use ottla_client::{Admin, Cluster, Error, TopicPartition};
 
 /// Timeout for one source.
-pub const PATIENCE: Duration = Duration::from_secs(3);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Awaits a response for up to [`PATIENCE`].
+/// Awaits a response for up to [`WAIT_TIMEOUT`].
 ///
 /// # Errors
 /// Returns the request's error, or a timeout error that names `operation`.
@@ -19,8 +19,8 @@ pub async fn within<T>(
     operation: &str,
     answer: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    tokio::time::timeout(PATIENCE, answer).await.unwrap_or_else(|_| {
-        let timeout_ms = PATIENCE.as_secs() * 1000;
+    tokio::time::timeout(WAIT_TIMEOUT, answer).await.unwrap_or_else(|_| {
+        let timeout_ms = WAIT_TIMEOUT.as_secs() * 1000;
         Err(Error::Timeout { operation: operation.to_owned(), timeout_ms, last: None })
     })
 }
