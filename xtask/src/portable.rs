@@ -12,7 +12,7 @@ const PACKAGES: [&str; 14] = [
     "ottla-client",
     "ottla-client-core",
     "ottla-clock",
-    "ottla-command-line",
+    "ottla-tool-options",
     "ottla-connection",
     "ottla-console-tools",
     "ottla-consumer",

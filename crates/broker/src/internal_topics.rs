@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 pub(crate) use ottla_coordinator_runtime::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use ottla_metadata::MetadataImage;
-use ottla_remote_log::METADATA_TOPIC;
+use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::ApiKey;
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::{CreateTopicsRequest, RequestBody};

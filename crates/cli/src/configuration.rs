@@ -3,9 +3,9 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use ottla_command_line::files::{self, FileError};
 use ottla_metadata::config::properties::Property;
 use ottla_metadata::config::{Notice, ServerConfig, listener};
+use ottla_tool_options::files::{self, FileError};
 
 const DIRECTORY_KEYS: [&str; 3] = ["log.dirs", "log.dir", "metadata.log.dir"];
 

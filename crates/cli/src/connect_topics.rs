@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
-use ottla_command_line::options::{Stop, end};
+use ottla_tool_options::options::{Stop, end};
 
 use crate::connect_worker::read_properties;
 

@@ -5,9 +5,6 @@ use std::future::Future;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, bail};
-use ottla_command_line::java_options;
-use ottla_command_line::mode;
-use ottla_command_line::options::{Stop, end};
 use ottla_connect::api::config::Properties;
 use ottla_connect::{ConnectorFile, LogLevels, Mode, Plugins, Worker};
 use ottla_connectors::mirror::{MirrorCheckpoint, MirrorHeartbeat, MirrorSource};
@@ -16,6 +13,9 @@ use ottla_connectors::{
 };
 use ottla_node::LogLevels as _;
 use ottla_object_store::Environment;
+use ottla_tool_options::java_options;
+use ottla_tool_options::mode;
+use ottla_tool_options::options::{Stop, end};
 
 use crate::start::log_levels::{self, Levels};
 use crate::start::output::Output;

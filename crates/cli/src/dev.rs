@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command as Process, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use ottla_command_line::options::{Argument, Command, Stop, end};
-use ottla_command_line::output;
+use ottla_tool_options::options::{Argument, Command, Stop, end};
+use ottla_tool_options::output;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::start::daemon::{SERVES, output_since};

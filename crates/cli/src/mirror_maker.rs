@@ -7,12 +7,12 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
-use ottla_command_line::options::{Stop, end};
 use ottla_connect::api::config::Properties;
 use ottla_connect::api::json::Json;
 use ottla_connect::worker_keys::{COMMON_KEYS, DISTRIBUTED_KEYS};
 use ottla_connect::{ConnectorFile, InternalServer, LogLevels, Namespace, Worker};
 use ottla_connectors::mirror::flows::{FileKeys, Flow, plan};
+use ottla_tool_options::options::{Stop, end};
 use tokio::sync::watch;
 
 use crate::connect_worker::{WorkerLevels, early_end, plugins, read_properties, serve};

@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use ottla_command_line::options::{Stop, end};
+use ottla_tool_options::options::{Stop, end};
 
 use crate::verbs;
 

@@ -24,9 +24,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use ottla_command_line::options::{Stop, end, most_similar};
 use ottla_metadata::config::{Notice, ServerConfig};
 use ottla_node::{Environment, Node};
+use ottla_tool_options::options::{Stop, end, most_similar};
 
 use self::output::Output;
 use self::own_client::reachable;

@@ -13,11 +13,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use ottla_command_line::mode::Mode;
-use ottla_command_line::options::{Argument, Command, Stop, end};
-use ottla_command_line::output;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::{has_role, node_id};
+use ottla_tool_options::mode::Mode;
+use ottla_tool_options::options::{Argument, Command, Stop, end};
+use ottla_tool_options::output;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{configuration, start, verbs};

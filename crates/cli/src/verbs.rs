@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use ottla_command_line::mode::{Mode, name_verb};
-use ottla_command_line::options::{KAFKA_VERSION, Stop, end, most_similar};
 use ottla_console_tools::{
     console_consumer, console_producer, consumer_perf_test, producer_perf_test, schema_formats,
     tail, verifiable_consumer, verifiable_producer,
 };
+use ottla_tool_options::mode::{Mode, name_verb};
+use ottla_tool_options::options::{KAFKA_VERSION, Stop, end, most_similar};
 use ottla_tools::{
     acls, broker_api_versions, client_metrics, cluster, configs, consumer_groups,
     delegation_tokens, delete_records, dump_log, features, get_offsets, groups, leader_election,

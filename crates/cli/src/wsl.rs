@@ -4,8 +4,8 @@
 
 use std::process::ExitCode;
 
-use ottla_command_line::mode::Mode;
-use ottla_command_line::options::{Stop, end};
+use ottla_tool_options::mode::Mode;
+use ottla_tool_options::options::{Stop, end};
 
 use crate::verbs::PlatformHelp;
 

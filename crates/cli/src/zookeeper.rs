@@ -7,9 +7,9 @@
 
 use std::process::ExitCode;
 
-use ottla_command_line::connect;
-use ottla_command_line::options::{Stop, end};
-use ottla_command_line::output;
+use ottla_tool_options::connect;
+use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::output;
 use tokio::signal::unix::{SignalKind, signal};
 
 const EXPLANATION: &str =

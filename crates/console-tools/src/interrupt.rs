@@ -4,7 +4,7 @@
 
 use std::io;
 
-use ottla_command_line::options::Stop;
+use ottla_tool_options::options::Stop;
 
 #[cfg_attr(unix, path = "interrupt/unix.rs")]
 #[cfg_attr(windows, path = "interrupt/windows.rs")]

@@ -2,9 +2,9 @@
 //! files.
 
 use ottla_client::config::{ConfigError, Configured};
-use ottla_command_line::connect::{self, Properties};
-use ottla_command_line::options::{Options, Stop};
-use ottla_command_line::output;
+use ottla_tool_options::connect::{self, Properties};
+use ottla_tool_options::options::{Options, Stop};
+use ottla_tool_options::output;
 
 /// Reads the properties file given by the option `file`, and overrides it with the values of the
 /// option `single`.

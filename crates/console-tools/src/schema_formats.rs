@@ -3,8 +3,8 @@
 
 use std::process::ExitCode;
 
-use ottla_command_line::connect::Properties;
 use ottla_serializers::{ConfigError, RegistryClient, RegistryClientConfig, SchemaType};
+use ottla_tool_options::connect::Properties;
 
 use crate::{console_consumer, console_producer};
 

@@ -17,8 +17,8 @@ use ottla_cluster_view::figures::moment;
 use ottla_cluster_view::records::export::json_line;
 use ottla_cluster_view::records::{Content, Cursor, Live, Record, Search, Selector, Source, Start};
 use ottla_cluster_view::text::visible;
-use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, output};
+use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::{connect, output};
 
 use self::declared::Declared;
 

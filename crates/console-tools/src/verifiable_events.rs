@@ -3,9 +3,9 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ottla_client::TopicPartition;
-use ottla_command_line::message_json::json_string;
-use ottla_command_line::options::Stop;
-use ottla_command_line::output;
+use ottla_tool_options::message_json::json_string;
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::output;
 
 /// Prints an event. `rest` holds its remaining fields, each preceded by a comma.
 pub(crate) fn event(name: &str, rest: &str) -> Result<(), Stop> {

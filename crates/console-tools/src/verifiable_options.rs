@@ -1,8 +1,8 @@
 //! Options that both verifiable tools share.
 
-use ottla_command_line::connect::{self, Properties};
-use ottla_command_line::options::{Argument, Arguments, Command, Stop};
-use ottla_command_line::output;
+use ottla_tool_options::connect::{self, Properties};
+use ottla_tool_options::options::{Argument, Arguments, Command, Stop};
+use ottla_tool_options::output;
 
 /// Declares `--bootstrap-server` with the Apache tool's help text.
 pub(crate) fn bootstrap_server(about: &'static str) -> Argument {

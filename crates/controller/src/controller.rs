@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ottla_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_metadata::{ApplyError, MetadataImage, MetadataVersion, TopicImage};
 use ottla_security::Principal;
+use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_wire::messages::{MetadataRecord, RequestBody as WireRequest, ResponseBody};
 
 use crate::access::without_requester_before_v3;

@@ -1,12 +1,12 @@
 //! A controller with a log and a clock, for tests.
 
-use ottla_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_metadata::PartitionImage;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::properties::parse;
 use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
 use ottla_metadata::image::VersionRange;
 use ottla_metadata::version::{DISKLESS_MARK, ELR_VERSION, SUPPORTED_FEATURES};
+use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_wire::Uuid;
 use ottla_wire::messages::broker_registration_request::Feature;
 use ottla_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};

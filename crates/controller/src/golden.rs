@@ -1,8 +1,8 @@
 //! Replays a metadata log written by Apache Kafka 4.3.1.
 
 use bytes::Bytes;
-use ottla_machine::Machine;
 use ottla_metadata::{MetadataImage, NO_LEADER, Provenance, Replayer};
+use ottla_state_machine::Machine;
 use ottla_wire::messages::MetadataRecord;
 use ottla_wire::records::Batches;
 

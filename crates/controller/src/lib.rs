@@ -1,7 +1,7 @@
 //! The active controller's logic for topics, partitions, brokers and configuration. Performs no
 //! I/O.
 //!
-//! A [`Controller`] is an [`ottla_machine::Machine`] over the metadata log that handles Kafka
+//! A [`Controller`] is an [`ottla_state_machine::Machine`] over the metadata log that handles Kafka
 //! protocol requests directly. Its durable state is the metadata image, and its soft state is the
 //! broker sessions.
 //!

@@ -4,8 +4,8 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use ottla_machine::Millis;
 use ottla_security::quota::MutationQuotas;
+use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 
 use crate::refusal::Refusal;

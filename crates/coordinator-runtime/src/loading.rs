@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_log::{Isolation, Offsets, ReadOptions};
-use ottla_machine::Runner;
 use ottla_replicas::Partition;
+use ottla_state_machine::Runner;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{Batch, Batches};
 use tokio::sync::{Semaphore, mpsc};

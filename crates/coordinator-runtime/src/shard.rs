@@ -4,7 +4,7 @@ use std::error::Error;
 use std::ops::Range;
 
 use bytes::Bytes;
-use ottla_machine::{Answer, Machine};
+use ottla_state_machine::{Answer, Machine};
 use ottla_wire::codec::EncodeError;
 use ottla_wire::records::{BatchHeader, EndedTransaction, ProducerEpoch, Record};
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_log::Verification;
-use ottla_machine::{Answer, Millis, NotTaken, Runner, Token};
+use ottla_state_machine::{Answer, Millis, NotTaken, Runner, Token};
 use ottla_wire::ErrorCode;
 use ottla_world::SteadyClock;
 use tokio::sync::{Semaphore, mpsc, oneshot};

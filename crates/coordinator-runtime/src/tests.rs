@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_log::{Isolation, ReadOptions, Verification};
-use ottla_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_metadata::config::BrokerValues;
 use ottla_replicas::fixture::{BROKER, Fixture, START_MS, follow, records_per_batch};
+use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::codec::EncodeError;
 use ottla_wire::records::{BatchHeader, Batches, Compression, CompressionType, Record};

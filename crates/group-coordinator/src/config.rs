@@ -1,7 +1,7 @@
 //! Broker settings for groups and committed offsets.
 
-use ottla_machine::Millis;
 use ottla_metadata::config::{BrokerValues, list_items};
+use ottla_state_machine::Millis;
 
 use crate::assignor::Assignor;
 

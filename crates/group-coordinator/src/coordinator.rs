@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
-use ottla_machine::{Answer, Decision, Machine, Millis, Offset, Token};
+use ottla_state_machine::{Answer, Decision, Machine, Millis, Offset, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::OffsetCommitKey;
 

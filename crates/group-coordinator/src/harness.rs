@@ -4,9 +4,9 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_machine::{Millis, Token};
 use ottla_metadata::MetadataImage;
 use ottla_sim::Subject;
+use ottla_state_machine::{Millis, Token};
 use ottla_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,

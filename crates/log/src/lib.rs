@@ -47,7 +47,7 @@ pub use log::{
     TablePosition, Tiering, TimestampOffset, UnopenedLog,
 };
 pub use names::TopicPartition;
-pub use ottla_journal::{Commit, Committed, Journal, JournalSize, JournalStats, LogKey, Replay};
+pub use ottla_wal::{Commit, Committed, Journal, JournalSize, JournalStats, LogKey, Replay};
 pub use ottla_wire::records::TimestampType;
 pub use ottla_world::Descriptors;
 pub use producers::ActiveProducer;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use ottla_iceberg::Progress;
 use ottla_log::TablePosition;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::STORE_URL;
@@ -22,7 +23,6 @@ use ottla_metadata::image::ResourceType;
 use ottla_object_store::{ObjectStore, StoreError};
 use ottla_replicas::{Partition, ReplicaManager};
 use ottla_supervision::{Job, JobKind};
-use ottla_tables::Progress;
 use ottla_world::Clock;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};

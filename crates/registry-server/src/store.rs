@@ -8,7 +8,7 @@ use ottla_client::admin::IsolationLevel;
 use ottla_client::consumer::group::BoxFuture;
 use ottla_client::{ConsumerRecord, Error, Producer, ProducerRecord};
 use ottla_registry::state::{Config, Entry, Registry};
-use ottla_service::{Follower, Positions, StateTopic};
+use ottla_state_topic::{Follower, Positions, StateTopic};
 use parking_lot::RwLock;
 
 use crate::config::RegistryConfig;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_client::admin::{IsolationLevel, NewTopic};
 use ottla_client::{Admin, Error};
-use ottla_service::StateTopic;
+use ottla_state_topic::StateTopic;
 
 use crate::config::RegistryConfig;
 use crate::error::StartError;
@@ -23,7 +23,7 @@ pub(crate) async fn prepare(
         StartError::new(format!("cannot create or read the topic {topic} at {servers}"), error)
             .hint("check kafkastore.bootstrap.servers, and that a broker runs there")
     };
-    let replicas = ottla_service::replicas(admin, config.replication_factor).await;
+    let replicas = ottla_state_topic::replicas(admin, config.replication_factor).await;
     let new = NewTopic {
         name: topic.clone(),
         partitions: Some(1),
@@ -31,7 +31,7 @@ pub(crate) async fn prepare(
         configs: BTreeMap::from([(POLICY.to_owned(), "compact".to_owned())]),
         ..NewTopic::default()
     };
-    let is_new = ottla_service::create(admin, new).await.map_err(unreachable)?;
+    let is_new = ottla_state_topic::create(admin, new).await.map_err(unreachable)?;
     let client = config.client.clone();
     let found = StateTopic::find(admin, topic, client, IsolationLevel::ReadCommitted)
         .await
@@ -49,7 +49,7 @@ pub(crate) async fn prepare(
         )
         .hint("set kafkastore.topic to another topic, or delete this one if it is empty"));
     }
-    let configs = ottla_service::configs(admin, topic, &[POLICY]).await.map_err(unreachable)?;
+    let configs = ottla_state_topic::configs(admin, topic, &[POLICY]).await.map_err(unreachable)?;
     let policy = configs.get(POLICY).map_or("", String::as_str);
     if policy == "compact" {
         return Ok(found);

@@ -154,7 +154,7 @@ fn interrupted(error: Error, repeat: Repeat) -> Refusal {
     if is_too_large {
         return Refusal::too_large();
     }
-    if ottla_service::is_deleted(&error) {
+    if ottla_state_topic::is_deleted(&error) {
         tracing::error!(%error, "a write to the schemas topic was rejected");
         return Refusal::from(error);
     }

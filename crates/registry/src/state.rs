@@ -1,6 +1,6 @@
 //! Subjects, versions and IDs, as a state machine over the records of the `_schemas` topic.
 //!
-//! A [`Registry`] is an [`ottla_machine::Machine`]. It turns requests into records, and its state
+//! A [`Registry`] is an [`ottla_state_machine::Machine`]. It turns requests into records, and its state
 //! changes only when records are applied. Reads query it directly.
 //!
 //! # Layout

@@ -1,7 +1,7 @@
 //! Writes snapshots for share partitions that have not had one recently. A snapshot makes the
 //! partition's earlier records redundant, which allows the log to be pruned.
 
-use ottla_machine::{Decision, Millis};
+use ottla_state_machine::{Decision, Millis};
 
 use super::coordinator::{ShareCoordinator, SoftChange, Touch};
 use super::record::{Change, Record};

@@ -1,7 +1,7 @@
 //! Kafka's share coordinator settings.
 
-use ottla_machine::Millis;
 use ottla_metadata::config::BrokerValues;
+use ottla_state_machine::Millis;
 
 /// Configuration of share coordinators. The defaults are Kafka's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_metadata::MetadataImage;
+use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::SHARE_STATE_TOPIC;

@@ -1,6 +1,6 @@
 //! The state of one share partition.
 
-use ottla_machine::{Millis, Offset};
+use ottla_state_machine::{Millis, Offset};
 use ottla_wire::messages::{ShareSnapshotValue, ShareUpdateValue};
 
 use super::batches::{StateBatch, StateBatches};

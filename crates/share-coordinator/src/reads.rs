@@ -1,6 +1,6 @@
 //! Handles ReadShareGroupState and ReadShareGroupStateSummary.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{
     read_share_group_state_request, read_share_group_state_response,

@@ -4,8 +4,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use ottla_machine::Offset;
 use ottla_metadata::MetadataImage;
+use ottla_state_machine::Offset;
 use ottla_wire::messages::{
     delete_share_group_state_response, initialize_share_group_state_request,
     initialize_share_group_state_response, read_share_group_state_request,

@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_machine::Token;
 use ottla_sim::{Crash, Dice, Seed, Trial, seeds};
+use ottla_state_machine::Token;
 use ottla_wire::messages::write_share_group_state_request::StateBatch;
 use ottla_wire::messages::{
     initialize_share_group_state_request, read_share_group_state_request,

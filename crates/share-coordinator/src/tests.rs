@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_machine::{Millis, Runner, Token};
 use ottla_metadata::MetadataImage;
 use ottla_sim::{Subject, Trial};
+use ottla_state_machine::{Millis, Runner, Token};
 use ottla_wire::codec::Message;
 use ottla_wire::messages::{
     DeleteShareGroupStateRequest, InitializeShareGroupStateRequest, PartitionRecord,

@@ -7,7 +7,7 @@
 //! Within those epochs, late and duplicate writes are harmless: the start offset never decreases,
 //! and each offset keeps the most advanced state written for it.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{
     ShareSnapshotValue, ShareUpdateValue, delete_share_group_state_response,

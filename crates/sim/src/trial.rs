@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use ottla_machine::{Answer, Machine, Millis, Runner, Step, Token};
+use ottla_state_machine::{Answer, Machine, Millis, Runner, Step, Token};
 
 /// Maximum number of responses waiting for a commit. No simulation reaches it.
 const PARKED_MAX: usize = 10_000;
@@ -286,7 +286,7 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
 
 #[cfg(test)]
 mod tests {
-    use ottla_machine::{Decision, Offset};
+    use ottla_state_machine::{Decision, Offset};
 
     use super::*;
 

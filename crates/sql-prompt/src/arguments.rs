@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 
-use ottla_command_line::files;
-use ottla_command_line::options::Stop;
 use ottla_http_client::header::HeaderValue;
+use ottla_tool_options::files;
+use ottla_tool_options::options::Stop;
 
 use crate::output::Format;
 

@@ -21,7 +21,7 @@ mod table;
 
 use std::process::ExitCode;
 
-use ottla_command_line::options::{Stop, end};
+use ottla_tool_options::options::{Stop, end};
 
 pub use arguments::OPTIONS;
 use arguments::{Arguments, Source};
@@ -42,7 +42,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
     let text = match &arguments.source {
         Source::Prompt => return shell::run(&runtime, session),
         Source::Text(text) => text.clone(),
-        Source::File(path) => match ottla_command_line::files::text(path) {
+        Source::File(path) => match ottla_tool_options::files::text(path) {
             Ok(text) => text,
             Err(error) => return end(Err(Stop::refused(format_args!("error: {error}")))),
         },

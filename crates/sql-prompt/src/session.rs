@@ -112,7 +112,7 @@ impl Session {
             return Err(refused("scripts are nested too deeply"));
         }
         let text =
-            ottla_command_line::files::text(file).map_err(|error| refused(&error.to_string()))?;
+            ottla_tool_options::files::text(file).map_err(|error| refused(&error.to_string()))?;
         self.scripts += 1;
         let mut outcome = Ok(());
         for (start, end) in statements(&text) {

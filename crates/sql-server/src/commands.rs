@@ -22,9 +22,9 @@ use ottla_client::{
     Admin, ApiError, Consumer, ConsumerRecord, Error, ErrorCode, Producer, ProducerConfig,
     ProducerRecord, TopicPartition,
 };
-use ottla_service::StateTopic;
 use ottla_sql::engine::{StatementPlan, TopicSize};
 use ottla_sql::json::Json;
+use ottla_state_topic::StateTopic;
 
 use crate::config::SqlConfig;
 use crate::json::{map, number, object, text};
@@ -229,11 +229,11 @@ async fn create(admin: &Admin, topic: &str) -> Result<(), Error> {
     let new = NewTopic {
         name: topic.to_owned(),
         partitions: Some(1),
-        replication_factor: Some(ottla_service::replicas(admin, REPLICAS).await?),
+        replication_factor: Some(ottla_state_topic::replicas(admin, REPLICAS).await?),
         configs: CONFIGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
         ..NewTopic::default()
     };
-    if !ottla_service::create(admin, new).await? {
+    if !ottla_state_topic::create(admin, new).await? {
         // This is not fatal: the server works as long as the topic retains its records.
         if let Err(error) = keep_all_records(admin, topic).await {
             tracing::warn!(%error, topic, "cannot verify the retention settings of the command topic");
@@ -246,7 +246,7 @@ async fn create(admin: &Admin, topic: &str) -> Result<(), Error> {
 /// mirroring the cluster. With the default retention, streams and queries would be lost after a
 /// week.
 async fn keep_all_records(admin: &Admin, topic: &str) -> Result<(), Error> {
-    let configs = ottla_service::configs(admin, topic, &CONFIGS.map(|(key, _)| key)).await?;
+    let configs = ottla_state_topic::configs(admin, topic, &CONFIGS.map(|(key, _)| key)).await?;
     let is_wrong =
         |(key, wanted): &(&str, &str)| configs.get(*key).is_none_or(|value| value != wanted);
     let wrong = CONFIGS.into_iter().filter(is_wrong);

@@ -7,11 +7,11 @@ use ottla_client::admin::{
     Admin, AlterConfigOp, ConfigAlteration, ConfigEntry, ConfigResource, ConfigResourceKind,
     DescribeConfigsOptions,
 };
-use ottla_command_line::connect;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::{Options, Parser, Stop, end};
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::connect;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::output;
 use ottla_wire::Uuid;
 
 const ABOUT: &str = "This tool helps to manipulate and describe client metrics configurations.";

@@ -5,12 +5,12 @@ use std::process::ExitCode;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::Admin;
-use ottla_command_line::connect;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::files;
-use ottla_command_line::options::{Parser, Stop, end};
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::connect;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::files;
+use ottla_tool_options::options::{Parser, Stop, end};
+use ottla_tool_options::output;
 use serde_json::Value;
 
 use crate::json::{OffsetsFile, expected, integer, object};

@@ -4,10 +4,10 @@ use std::process::ExitCode;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, IsolationLevel, OffsetSpec, TopicRef};
-use ottla_command_line::connect;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::{Options, Parser, Stop, end};
-use ottla_command_line::{old_options, output};
+use ottla_tool_options::connect;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::{old_options, output};
 
 use crate::topic_filter::TopicFilter;
 

@@ -3,11 +3,11 @@
 use std::process::ExitCode;
 
 use ottla_client::admin::{GroupListing, GroupsFilter};
-use ottla_command_line::connect;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::{Options, Parser, Stop, end};
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::connect;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::output;
 
 const ABOUT: &str = "This tool helps to list groups of all types.";
 /// Types of groups, as they are printed.

@@ -14,9 +14,9 @@ use std::time::Duration;
 use ottla_client::{Admin, Error, ErrorKind};
 use ottla_cluster_view::health::{Health, Sources};
 use ottla_cluster_view::services::{Service, ServiceKind, Services};
-use ottla_command_line::connect::{self, Properties};
-use ottla_command_line::options::{Options, Parser, Stop, end};
-use ottla_command_line::output;
+use ottla_tool_options::connect::{self, Properties};
+use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::output;
 
 const ABOUT: &str = "Shows what needs attention in a cluster. Exits with status 0 if nothing does, 1 if something \
      does, and 2 if no broker responds.\n\n\

@@ -1,7 +1,7 @@
 //! Selects topics by regular expression, for the `--topic` and `--include` options of several
 //! tools. A comma means "or"; spaces and surrounding quotes are ignored.
 
-use ottla_command_line::failure::Failure;
+use ottla_tool_options::failure::Failure;
 use regex::Regex;
 
 const INTERNAL: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];

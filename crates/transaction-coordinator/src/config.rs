@@ -1,7 +1,7 @@
 //! Kafka's transaction coordinator settings.
 
-use ottla_machine::Millis;
 use ottla_metadata::config::BrokerValues;
+use ottla_state_machine::Millis;
 
 /// Configuration of transactions. The defaults are Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]

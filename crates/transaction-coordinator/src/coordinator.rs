@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_machine::{Decision, Machine, Millis, Offset, Token};
+use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_wire::ErrorCode;
 
 use super::config::Config;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::describe_transactions_response::{TopicData, TransactionState};
 use ottla_wire::messages::list_transactions_response::TransactionState as Listing;

@@ -5,7 +5,7 @@
 //! bumps the epoch. A request with the previous epoch is then recognized as a retry, and a producer
 //! can abort without knowing whether any of its writes arrived.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::ProducerEpoch;
 

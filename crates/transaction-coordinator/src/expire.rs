@@ -1,6 +1,6 @@
 //! Aborts timed-out transactions and removes expired transactional IDs.
 
-use ottla_machine::{Decision, Millis};
+use ottla_state_machine::{Decision, Millis};
 
 use super::coordinator::{SoftChange, Touch, TransactionCoordinator};
 use super::record::Record;

@@ -3,8 +3,8 @@
 
 use std::ops::{Deref, DerefMut};
 
-use ottla_machine::Millis;
 use ottla_sim::Subject;
+use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::ProducerEpoch;
 

@@ -9,7 +9,7 @@
 //! epoch, plus a separate ID and epoch for itself that fence the previous producer. After another
 //! restart, it can take over the transaction again.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::ProducerEpoch;
 

@@ -9,7 +9,7 @@
 //! This is safe because a duplicate marker has no effect, and the producer cannot start another
 //! transaction until the current transaction is complete.
 
-use ottla_machine::{Decision, Millis, Offset, Token};
+use ottla_state_machine::{Decision, Millis, Offset, Token};
 
 use super::coordinator::{SoftChange, Touch, TransactionCoordinator};
 use super::request::{Partitions, Response};

@@ -5,7 +5,7 @@
 //! markers. Brokers add partitions on behalf of `transaction.version` 2 clients. For older clients,
 //! they verify that the client has added them.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 
 use super::coordinator::TransactionCoordinator;

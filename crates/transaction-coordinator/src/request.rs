@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_machine::Offset;
+use ottla_state_machine::Offset;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::describe_transactions_response::TransactionState;
 use ottla_wire::messages::{ListTransactionsRequest, ListTransactionsResponse};

@@ -4,7 +4,7 @@
 //! epoch is not persisted. As in Kafka, a producer that retries InitProducerId after a coordinator
 //! change is therefore fenced.
 
-use ottla_machine::{Millis, Offset};
+use ottla_state_machine::{Millis, Offset};
 use ottla_wire::messages::TransactionLogValue;
 use ottla_wire::messages::transaction_log_value::PartitionsSchema;
 use ottla_wire::records::ProducerEpoch;

@@ -1,7 +1,7 @@
 //! Tests of the lifecycle of a transactional ID.
 
 use bytes::Bytes;
-use ottla_machine::Runner;
+use ottla_state_machine::Runner;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::ListTransactionsRequest;
 use ottla_wire::records::{Batches, ProducerEpoch};

@@ -7,16 +7,16 @@
 use ottla_connectors::mongodb::bson::{Bson, Document, Style};
 use ottla_connectors::mysql::binlog::{Body, Decoder, Rows, Value, json_text, patched_json_text};
 use ottla_connectors::mysql::client::{Flavor, MySqlError};
-use ottla_data_files::avro::Reader;
+use ottla_file_formats::avro::Reader;
 use ottla_registry::schema::avro::AvroSchema;
 use ottla_security::stores::{KeystoreConfig, TruststoreConfig};
 use ottla_serializers::avro::{Form, decode};
 use ottla_sql::parser::{self, NamedTypes};
 
 pub use ottla_connectors::fuzzing::pgoutput;
-pub use ottla_log_store::fuzzing::{journal_index, manifest as snapshot_manifest};
-pub use ottla_remote_log::fuzzing::manifest as segment_manifest;
-pub use ottla_tables::fuzzing::manifest_list as iceberg_manifest;
+pub use ottla_diskless::fuzzing::{journal_index, manifest as snapshot_manifest};
+pub use ottla_iceberg::fuzzing::manifest_list as iceberg_manifest;
+pub use ottla_tiered::fuzzing::manifest as segment_manifest;
 
 const AVRO_BLOCK_BYTES_MAX: usize = 1 << 20;
 

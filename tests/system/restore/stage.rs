@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
-use ottla_log_store::{LogStore, PartitionId, Parts};
+use ottla_diskless::{LogStore, PartitionId, Parts};
 use ottla_object_store::{Environment, ObjectStore, StoreSettings, list_all};
 use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_wire::messages::{ListOffsetsRequest, MetadataRequest};

@@ -4,14 +4,14 @@ use super::Finding;
 use super::source::{File, Tree};
 
 const PURE: [&str; 20] = [
-    "data-files",
-    "tables",
+    "file-formats",
+    "iceberg",
     "wire",
     "java",
     "re2",
     "settings",
     "text-files",
-    "machine",
+    "state-machine",
     "metadata",
     "controller",
     "group-coordinator",

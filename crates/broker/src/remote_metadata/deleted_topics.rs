@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_remote_log::{Deleter, Error, METADATA_TOPIC, PartitionId, RemoteStorage};
 use ottla_supervision::JobKind;
+use ottla_tiered::{Deleter, Error, METADATA_TOPIC, PartitionId, RemoteStorage};
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
 use ottla_wire::messages::{AlterPartitionRequest, RequestBody, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};

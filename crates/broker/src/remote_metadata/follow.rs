@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use ottla_metadata::config::tiering;
 use ottla_metadata::{MetadataImage, ResourceType, TopicImage};
-use ottla_remote_log::METADATA_TOPIC;
 use ottla_replicas::timestamp;
 use ottla_supervision::{Job, JobKind};
+use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::ErrorCode;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

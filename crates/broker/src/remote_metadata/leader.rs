@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_log::{EpochEnd, Isolation};
-use ottla_remote_log::METADATA_TOPIC;
 use ottla_replicas::{Fetch, OffsetQuery, PartitionRequest, Until, Waiter};
+use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::api::Request;
 use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_wire::messages::fetch_response::PartitionData;

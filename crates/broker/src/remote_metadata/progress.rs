@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_remote_log::{Catalogue, Event, METADATA_TOPIC};
+use ottla_tiered::{Catalogue, Event, METADATA_TOPIC};
 use ottla_wire::Uuid;
 use ottla_wire::records::{Batch, BatchError, Batches, Record};
 use tokio::sync::watch;

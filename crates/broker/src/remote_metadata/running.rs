@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ottla_remote_log::{Catalogue, MetadataLog, RemoteStorage};
+use ottla_tiered::{Catalogue, MetadataLog, RemoteStorage};
 use ottla_world::Disk;
 use tokio::task::JoinSet;
 

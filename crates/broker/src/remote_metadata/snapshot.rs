@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use ottla_remote_log::{Event, METADATA_TOPIC};
+use ottla_tiered::{Event, METADATA_TOPIC};
 use ottla_wire::Uuid;
 use ottla_wire::records::{BatchBuilder, BatchOptions, Batches};
 use ottla_world::Disk;
@@ -155,7 +155,7 @@ fn decode(bytes: Bytes) -> Result<(Positions, Vec<Event>), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use ottla_remote_log::{Change, PartitionId, RemoteSegment, SegmentState, Writer};
+    use ottla_tiered::{Change, PartitionId, RemoteSegment, SegmentState, Writer};
     use ottla_world::memory::MemoryDisk;
 
     use super::*;

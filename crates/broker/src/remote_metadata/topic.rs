@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use ottla_remote_log::{Event, METADATA_TOPIC, MetadataError, MetadataLog, PartitionId};
 use ottla_replicas::timestamp;
+use ottla_tiered::{Event, METADATA_TOPIC, MetadataError, MetadataLog, PartitionId};
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 use ottla_wire::{ErrorCode, Uuid};
 use tokio::time::Instant;

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use ottla_command_line::connect;
-use ottla_command_line::options::{Stop, default_server};
+use ottla_tool_options::connect;
+use ottla_tool_options::options::{Stop, default_server};
 
 /// The timeout for querying the cluster.
 const WAIT_TIMEOUT: Duration = Duration::from_millis(700);

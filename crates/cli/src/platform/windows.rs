@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::{panic, thread};
 
-use ottla_command_line::options::{Stop, end};
+use ottla_tool_options::options::{Stop, end};
 
 pub(crate) use crate::wsl::HELP;
 pub(crate) use crate::wsl::{

@@ -6,9 +6,9 @@
 //! own credentials, and must require its callers to authenticate as well.
 
 use anyhow::{Context as _, Result, bail};
-use ottla_command_line::{files, java_options};
 use ottla_http_server::{Address, is_loopback};
 use ottla_metadata::config::ServerConfig;
+use ottla_tool_options::{files, java_options};
 
 use super::http_part::{self, HttpPart, Part, Values};
 use super::own_client;

@@ -4,11 +4,11 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use ottla_cluster_view::services::{Service, ServiceKind};
-use ottla_command_line::connect;
-use ottla_command_line::options::{Parser, Stop, end};
-use ottla_console::{ConsoleConfig, ConsoleServer};
 use ottla_http_server::tls_settings;
 use ottla_tls::ClientTls;
+use ottla_tool_options::connect;
+use ottla_tool_options::options::{Parser, Stop, end};
+use ottla_web_console::{ConsoleConfig, ConsoleServer};
 
 use super::beside::Surroundings;
 use super::http_part::{self, Values};

@@ -11,9 +11,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use ottla_command_line::mode::Mode;
-use ottla_command_line::options::Stop;
-use ottla_command_line::output;
+use ottla_tool_options::mode::Mode;
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::output;
 
 use super::signals::BACKGROUND;
 

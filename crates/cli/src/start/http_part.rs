@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{files, java_options};
 use ottla_http_server::HttpConfig;
 use ottla_text_files::properties::Property;
+use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::{files, java_options};
 
 use super::log_levels;
 use super::output::Output;

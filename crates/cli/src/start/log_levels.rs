@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use ottla_command_line::log_targets::{FORMER, present, present_filter};
 use ottla_node::{LogLevels, ROOT};
+use ottla_tool_options::log_targets::{FORMER, present, present_filter};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -22,25 +22,25 @@ const PARTS: [&str; 25] = [
     "ottla_connect",
     "ottla_connection",
     "ottla_connectors",
-    "ottla_console",
     "ottla_coordinator_runtime",
+    "ottla_diskless",
     "ottla_http_server",
-    "ottla_journal",
+    "ottla_iceberg_server",
     "ottla_log",
-    "ottla_log_store",
     "ottla_node",
     "ottla_object_store",
     "ottla_registry_client",
     "ottla_registry_converters",
     "ottla_registry_server",
-    "ottla_remote_log",
     "ottla_replicas",
     "ottla_serializers",
-    "ottla_service",
     "ottla_sql_server",
+    "ottla_state_topic",
     "ottla_streams",
-    "ottla_table_server",
+    "ottla_tiered",
     "ottla_tls",
+    "ottla_wal",
+    "ottla_web_console",
 ];
 
 /// The current levels, and the function that applies changes to the subscriber.
@@ -204,7 +204,7 @@ mod tests {
     fn every_part_that_logs_has_levels() {
         // The client crates log nothing inside a server.
         const OTHERS: [&str; 6] =
-            ["client-core", "command-line", "console-tools", "consumer", "producer", "sim-log"];
+            ["client-core", "tool-options", "console-tools", "consumer", "producer", "sim-log"];
         let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("");
         let mut logging = vec!["ottla_audit".to_owned()];
         for entry in std::fs::read_dir(crates).expect("the crates") {

@@ -8,12 +8,12 @@ use std::pin::pin;
 use std::time::Duration;
 
 use ottla_cluster_view::services::ServiceKind;
-use ottla_console::ConsoleServer;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::Node;
 use ottla_registry_server::RegistryServer;
 use ottla_sql_server::SqlServer;
 use ottla_supervision::panics::Scope;
+use ottla_web_console::ConsoleServer;
 use tokio::runtime::{Builder, Runtime};
 
 use super::beside::{self, Surroundings};

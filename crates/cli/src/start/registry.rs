@@ -4,9 +4,9 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use ottla_command_line::options::{Stop, end};
 use ottla_http_server::HttpConfig;
 use ottla_registry_server::{RegistryConfig, RegistryServer};
+use ottla_tool_options::options::{Stop, end};
 
 use super::beside::Surroundings;
 use super::http_part::{self, HttpPart, Part, Values};

@@ -4,12 +4,12 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use ottla_command_line::options::{Stop, end};
 use ottla_http_server::HttpConfig;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::KnownTopics;
 use ottla_registry_server::RegistryServer;
 use ottla_sql_server::{SqlConfig, SqlServer};
+use ottla_tool_options::options::{Stop, end};
 
 use super::beside::{self, Surroundings};
 use super::http_part::{self, HttpPart, Part, Values};

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
 use ottla_http_server::Address;
+use ottla_iceberg_server::{
+    CatalogConfig, CatalogServer, DesiredTables, LOOKUP_INTERVAL, TableServer, TableTopic,
+    TablesConfig,
+};
 use ottla_metadata::image::{MetadataImage, ResourceType};
 use ottla_node::{KnownTopics, Node};
 use ottla_object_store::StoreSettings;
 use ottla_registry_server::RegistryServer;
-use ottla_table_server::{
-    CatalogConfig, CatalogServer, DesiredTables, LOOKUP_INTERVAL, TableServer, TableTopic,
-    TablesConfig,
-};
 
 use super::beside::{self, Surroundings};
 use super::http_part::{Part, Values};

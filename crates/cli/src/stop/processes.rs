@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use ottla_command_line::options::Stop;
+use ottla_tool_options::options::Stop;
 use rustix::process::Pid;
 use sysinfo::{ProcessRefreshKind, ProcessStatus, ProcessesToUpdate, System, UpdateKind};
 

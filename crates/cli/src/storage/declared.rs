@@ -1,7 +1,7 @@
 //! Subcommands and arguments of `kafka-storage.sh`, and `restore`, which only `ottla storage` has.
 
-use ottla_command_line::mode::Mode;
-use ottla_command_line::options::{Argument, Command};
+use ottla_tool_options::mode::Mode;
+use ottla_tool_options::options::{Argument, Command};
 
 const RELEASES: &str = "The minimum is 3.3-IV3; the default is 4.4-IV2";
 

@@ -3,12 +3,12 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use ottla_command_line::options::{Arguments, Stop};
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::controller::bootstrap::{self, FIRST_SNAPSHOT, listener_name};
 use ottla_node::{MetaProperties, node_id};
+use ottla_tool_options::options::{Arguments, Stop};
+use ottla_tool_options::output;
 use ottla_tools::features::levels::FeatureLevels;
 use ottla_wire::messages::UserScramCredentialRecord;
 use ottla_world::{Clock as _, RealDisk, SystemClock};

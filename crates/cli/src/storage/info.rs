@@ -1,9 +1,9 @@
 //! `storage info`: metadata of a node's log directories, and problems with them.
 
-use ottla_command_line::options::Stop;
-use ottla_command_line::output;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::MetaProperties;
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::output;
 use ottla_world::RealDisk;
 
 use super::directories::directories;

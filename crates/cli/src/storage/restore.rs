@@ -4,12 +4,12 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use ottla_command_line::options::{Arguments, Stop};
-use ottla_command_line::output;
 use ottla_java::date_pattern;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
 use ottla_node::{Restore, RestoreReport, store_settings};
+use ottla_tool_options::options::{Arguments, Stop};
+use ottla_tool_options::output;
 use ottla_world::{OsRandom, RealDisk, SystemClock};
 
 use crate::start::{self, Options};

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use ottla_command_line::options::Stop;
 use ottla_metadata::MetadataVersion;
 use ottla_security::scram::{
     ITERATIONS_DEFAULT, ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential, ScramMechanism,
 };
+use ottla_tool_options::options::Stop;
 use ottla_wire::messages::UserScramCredentialRecord;
 use ottla_world::{OsRandom, Random as _};
 

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use ottla_command_line::options::{Arguments, Stop, end};
-use ottla_command_line::output;
 use ottla_metadata::config::ServerConfig;
+use ottla_tool_options::options::{Arguments, Stop, end};
+use ottla_tool_options::output;
 use ottla_tools::features::levels;
 
 use super::directories::random_id;

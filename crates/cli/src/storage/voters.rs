@@ -1,8 +1,8 @@
 //! A cluster's initial quorum: the voters, with their directory IDs and addresses.
 
-use ottla_command_line::options::{Arguments, Stop};
 use ottla_metadata::config::ServerConfig;
 use ottla_node::controller::bootstrap::{Voter, own_voter};
+use ottla_tool_options::options::{Arguments, Stop};
 
 use super::directories::random_id;
 

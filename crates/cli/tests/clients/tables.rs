@@ -1,6 +1,6 @@
 //! Tests Iceberg tables in a local directory, reading them back through the node's catalog.
 
-#[path = "../../../table-server/src/tests/rows.rs"]
+#[path = "../../../iceberg-server/src/tests/rows.rs"]
 mod rows;
 
 use std::net::TcpListener;
@@ -13,7 +13,7 @@ use ottla_client::admin::{
     ConfigResourceKind, IsolationLevel, OffsetSpec, PatternType, ResourceType,
 };
 use ottla_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition};
-use ottla_data_files::parquet::Value as Column;
+use ottla_file_formats::parquet::Value as Column;
 use ottla_http_client::{HttpClient, Request, authorization};
 use ottla_object_store::{Environment, ObjectStore, StoreSettings};
 use ottla_registry_client::{RegistryClient, RegistryClientConfig, Schema, SchemaType};

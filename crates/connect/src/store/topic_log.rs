@@ -11,7 +11,7 @@ use ottla_client::{
 };
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
-use ottla_service::{Follower, Positions, StateTopic};
+use ottla_state_topic::{Follower, Positions, StateTopic};
 
 use crate::client_settings;
 use crate::settings::{CREATES_INTERNAL_TOPICS, ExactlyOnce, InternalTopic, WorkerConfig};
@@ -213,15 +213,16 @@ pub async fn create(admin: &Admin, topic: &InternalTopic, key: &str) -> Result<b
         configs,
         ..NewTopic::default()
     };
-    let is_new = ottla_service::create(admin, new).await.map_err(|error| match error.code() {
-        Some(ErrorCode::InvalidReplicationFactor) => {
-            let factor = key.replace(".topic", ".replication.factor");
-            failed(&format_args!(
-                "{error}\n  hint: set {factor} to the number of brokers, at most 3"
-            ))
-        }
-        _ => failed(&error),
-    })?;
+    let is_new =
+        ottla_state_topic::create(admin, new).await.map_err(|error| match error.code() {
+            Some(ErrorCode::InvalidReplicationFactor) => {
+                let factor = key.replace(".topic", ".replication.factor");
+                failed(&format_args!(
+                    "{error}\n  hint: set {factor} to the number of brokers, at most 3"
+                ))
+            }
+            _ => failed(&error),
+        })?;
     if is_new {
         tracing::info!(topic = name, "internal topic created");
     }
@@ -247,7 +248,7 @@ async fn check_present(
 }
 
 async fn check_compacted(admin: &Admin, name: &str, key: &str) -> Result<(), ConnectError> {
-    let policy = match ottla_service::configs(admin, name, &["cleanup.policy"]).await {
+    let policy = match ottla_state_topic::configs(admin, name, &["cleanup.policy"]).await {
         Ok(mut configs) => configs.remove("cleanup.policy"),
         // A worker may be authorized to use the topic but not to describe its configuration.
         Err(error) if error.code().is_some() => None,

@@ -3,7 +3,7 @@
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
-use ottla_data_files::parquet::{self, Field, Primitive, TimeUnit, Type};
+use ottla_file_formats::parquet::{self, Field, Primitive, TimeUnit, Type};
 use ottla_java::calendar::DAY_MS;
 
 const PRECISION: &str = "connect.decimal.precision";

@@ -12,7 +12,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value};
-use ottla_data_files::{avro, parquet};
+use ottla_file_formats::{avro, parquet};
 use ottla_registry_converters::AvroEncoder;
 
 use super::{columns, keys};

@@ -11,7 +11,7 @@ use ottla_connect_api::data::{
 };
 use ottla_connect_api::record::{ConnectRecord, Header};
 use ottla_connect_api::{Connector as _, RecordPlace, SinkOffsets, SinkPartition, SinkTask as _};
-use ottla_data_files::{avro, parquet};
+use ottla_file_formats::{avro, parquet};
 use ottla_object_store::{Encryption, Environment, Faults, MemoryStore, ObjectStore as _};
 
 use super::S3Sink;

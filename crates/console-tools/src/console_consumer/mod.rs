@@ -20,8 +20,8 @@ pub mod share;
 use std::process::ExitCode;
 
 use ottla_client::consumer::ConsumerConfig;
-use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, java_options, local_broker, old_options};
+use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::{connect, java_options, local_broker, old_options};
 
 use crate::interrupt::exit_with;
 use crate::key_values;

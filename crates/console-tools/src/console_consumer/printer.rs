@@ -5,11 +5,11 @@ use std::mem;
 use std::time::{Duration, Instant};
 
 use ottla_client::{ConsumerRecord, Error};
-use ottla_command_line::binary_output::BinaryOutput;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::mode::Mode;
-use ottla_command_line::options::Stop;
-use ottla_command_line::output;
+use ottla_tool_options::binary_output::BinaryOutput;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::mode::Mode;
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::output;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::declared::Printing;

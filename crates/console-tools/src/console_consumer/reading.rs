@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord};
 use ottla_client::{Error, TopicPartition};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::Stop;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::Stop;
 use regex::Regex;
 
 use super::LOGGER;

@@ -7,10 +7,10 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use ottla_client::{AcknowledgeType, Error, ShareConsumer, ShareConsumerConfig, ShareRecord};
-use ottla_command_line::connect::{self, Properties};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::{Options, Parser, Stop, end};
-use ottla_command_line::{java_options, local_broker};
+use ottla_tool_options::connect::{self, Properties};
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::{java_options, local_broker};
 
 use super::declared::{self, Printing};
 use super::printer::{CLOSE, End, Printer, unknown_error};

@@ -1,9 +1,9 @@
 //! The options of `kafka-console-producer.sh` and the properties derived from them.
 
-use ottla_command_line::connect::Properties;
-use ottla_command_line::options::{Options, Parser, Stop};
-use ottla_command_line::output;
 use ottla_serializers::SchemaType;
+use ottla_tool_options::connect::Properties;
+use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::output;
 
 use crate::{key_values, schema_formats};
 

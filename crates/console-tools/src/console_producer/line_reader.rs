@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use ottla_client::producer::ProducerRecord;
-use ottla_command_line::connect::Properties;
-use ottla_command_line::options::Stop;
+use ottla_tool_options::connect::Properties;
+use ottla_tool_options::options::Stop;
 use ottla_wire::records::RecordHeader;
 use regex::bytes::Regex;
 

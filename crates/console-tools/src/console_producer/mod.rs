@@ -19,8 +19,8 @@ mod sending;
 use std::process::ExitCode;
 
 use ottla_client::producer::ProducerConfig;
-use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, java_options, local_broker, old_options, output};
+use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::{connect, java_options, local_broker, old_options, output};
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {

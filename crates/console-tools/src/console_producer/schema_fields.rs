@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_client::producer::ProducerRecord;
-use ottla_command_line::connect::Properties;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::files;
 use ottla_serializers::{
     Error, Field, RecordHeader, Reference, RegistryClient, Schema, SchemaType, Serializer,
     WriterSettings,
 };
+use ottla_tool_options::connect::Properties;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::files;
 
 use crate::schema_formats;
 

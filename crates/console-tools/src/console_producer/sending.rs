@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use ottla_client::Error;
 use ottla_client::producer::{Delivery, Producer, ProducerConfig};
-use ottla_command_line::connect::Properties;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::mode::Mode;
-use ottla_command_line::options::Stop;
-use ottla_command_line::output;
 use ottla_serializers::SchemaType;
+use ottla_tool_options::connect::Properties;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::mode::Mode;
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::output;
 use tokio::sync::mpsc;
 
 use super::line_reader::{LineReader, Unreadable};

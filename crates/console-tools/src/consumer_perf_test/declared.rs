@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use ottla_clock::{OsRandom, Random as _};
-use ottla_command_line::connect::Properties;
-use ottla_command_line::options::{Options, Parser, Stop};
-use ottla_command_line::output;
 use ottla_java::date_pattern::Pattern;
+use ottla_tool_options::connect::Properties;
+use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::output;
 use regex::Regex;
 
 use crate::key_values;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use ottla_client::consumer::{Consumer, RebalanceListener};
 use ottla_client::{Error, TopicPartition};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::Stop;
-use ottla_command_line::output;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::output;
 use parking_lot::Mutex;
 
 use super::declared::{Declared, Topics};

@@ -19,9 +19,9 @@ use ottla_client::consumer::{Consumer, ConsumerConfig};
 
 use declared::Declared;
 use measuring::measure;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, java_options, old_options};
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::{connect, java_options, old_options};
 
 use crate::key_values;
 

@@ -6,9 +6,9 @@ use std::thread;
 use std::time::{Instant, SystemTime};
 
 use ottla_client::{Error, ShareConsumer, ShareConsumerConfig};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::{Parser, Stop, end};
-use ottla_command_line::{connect, java_options, output};
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::{Parser, Stop, end};
+use ottla_tool_options::{connect, java_options, output};
 
 use super::CLOSE;
 use super::declared::{self, Reporting};

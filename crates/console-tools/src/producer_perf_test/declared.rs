@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use ottla_client::Uuid;
 use ottla_clock::{OsRandom, Random as _};
-use ottla_command_line::connect::{self, Properties};
-use ottla_command_line::options::{Argument, Arguments, Command, Stop};
-use ottla_command_line::output;
+use ottla_tool_options::connect::{self, Properties};
+use ottla_tool_options::options::{Argument, Arguments, Command, Stop};
+use ottla_tool_options::output;
 
 const ONE_OF: &str = "Note that you must provide exactly one of --record-size, --payload-file or --payload-monotonic.";
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use ottla_client::Error;
 use ottla_client::producer::{Producer, ProducerConfig, RecordMetadata, RecordRef};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::Stop;
-use ottla_command_line::output;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::output;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

@@ -19,8 +19,8 @@ use ottla_client::producer::ProducerConfig;
 
 use declared::Declared;
 use measuring::measure;
-use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, java_options, output};
+use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::{connect, java_options, output};
 use payloads::Payloads;
 
 /// Runs the subcommand.

@@ -2,8 +2,8 @@
 //! sequence number.
 
 use bytes::Bytes;
-use ottla_command_line::options::Stop;
-use ottla_command_line::output;
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::output;
 
 use super::declared::{Declared, Keys, Payload};
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use ottla_client::{Error, Producer};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::Stop;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::Stop;
 use tokio::time::Instant;
 
 /// Transactions of a run; without a duration all calls do nothing.

@@ -5,9 +5,9 @@ use std::num::NonZeroU64;
 use ottla_client::admin::IsolationLevel;
 use ottla_cluster_view::records::{Filter, Format, MaskedFields, Selector, Start};
 use ottla_cluster_view::text::visible;
-use ottla_command_line::connect::{self, Properties};
-use ottla_command_line::options::{Parser, Stop};
 use ottla_serializers::RegistryClientConfig;
+use ottla_tool_options::connect::{self, Properties};
+use ottla_tool_options::options::{Parser, Stop};
 
 const ABOUT: &str = "Usage: ottla tail TOPIC [OPTIONS]\n\n\
      Prints the records of a topic as they arrive: time, partition, offset, key, value.\n\n\

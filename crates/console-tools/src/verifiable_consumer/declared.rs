@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ottla_command_line::connect::Properties;
-use ottla_command_line::options::{Argument, Arguments, Command, Stop};
+use ottla_tool_options::connect::Properties;
+use ottla_tool_options::options::{Argument, Arguments, Command, Stop};
 
 use crate::verifiable_options;
 

@@ -16,8 +16,8 @@ use std::process::ExitCode;
 use ottla_client::consumer::ConsumerConfig;
 
 use declared::Declared;
-use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, java_options};
+use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::{connect, java_options};
 use reading::read_records;
 
 use crate::interrupt::exit_with;

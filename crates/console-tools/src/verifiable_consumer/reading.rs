@@ -6,10 +6,10 @@ use std::time::Duration;
 use ottla_client::admin::OffsetAndMetadata;
 use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord, RebalanceListener};
 use ottla_client::{Error, TopicPartition};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::message_json::json_string;
-use ottla_command_line::options::Stop;
-use ottla_command_line::output;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::message_json::json_string;
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::output;
 
 use super::declared::Declared;
 use crate::interrupt::Interrupt;

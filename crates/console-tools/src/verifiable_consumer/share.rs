@@ -12,8 +12,8 @@ mod reading;
 use std::process::ExitCode;
 
 use ottla_client::ShareConsumerConfig;
-use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, java_options};
+use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::{connect, java_options};
 
 use crate::interrupt::exit_with;
 use crate::key_values;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use ottla_client::producer::ProducerRecord;
-use ottla_command_line::connect::Properties;
-use ottla_command_line::options::{Argument, Command, Stop};
+use ottla_tool_options::connect::Properties;
+use ottla_tool_options::options::{Argument, Command, Stop};
 
 use crate::verifiable_options;
 

@@ -14,8 +14,8 @@ use std::process::ExitCode;
 use ottla_client::producer::ProducerConfig;
 
 use declared::Declared;
-use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, java_options, output};
+use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::{connect, java_options, output};
 use sending::send_numbers;
 
 /// Runs the subcommand.

@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_client::Error;
 use ottla_client::producer::{Producer, ProducerConfig, RecordMetadata};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::message_json::json_string;
-use ottla_command_line::options::Stop;
 use ottla_java::json::Json;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::message_json::json_string;
+use ottla_tool_options::options::Stop;
 use tokio::time::Instant;
 
 use super::declared::Declared;

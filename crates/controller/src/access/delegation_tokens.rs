@@ -1,9 +1,9 @@
 //! CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken, and the removal of
 //! expired tokens.
 
-use ottla_machine::{Decision, Millis};
 use ottla_security::Principal;
 use ottla_security::delegation_token::{DelegationTokens, Expiry, NewToken, is_expired};
+use ottla_state_machine::{Decision, Millis};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{
     CreateDelegationTokenRequest, CreateDelegationTokenResponse, DelegationTokenRecord,

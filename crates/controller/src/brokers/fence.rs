@@ -1,7 +1,7 @@
 //! Fences brokers that stop sending heartbeats, removing them from leadership and from ISRs.
 
-use ottla_machine::{Decision, Millis};
 use ottla_metadata::BrokerImage;
+use ottla_state_machine::{Decision, Millis};
 use ottla_wire::messages::{BrokerRegistrationChangeRecord, MetadataRecord};
 
 use super::sessions::SessionTouch;

@@ -9,8 +9,8 @@
 //! Version 1 adds failed directories. Version 2 adds cordoned directories, which accept no new
 //! replicas.
 
-use ottla_machine::{Decision, Millis, Offset};
 use ottla_metadata::BrokerImage;
+use ottla_state_machine::{Decision, Millis, Offset};
 use ottla_wire::messages::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationChangeRecord, MetadataRecord,
 };

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use ottla_machine::Millis;
 use ottla_metadata::version::METADATA_VERSION;
 use ottla_metadata::{BrokerImage, ConfigResource, directory};
+use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::broker_registration_request::Feature;
 use ottla_wire::messages::register_broker_record::{BrokerEndpoint, BrokerFeature};

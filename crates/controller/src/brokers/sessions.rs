@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_machine::{Millis, Offset};
+use ottla_state_machine::{Millis, Offset};
 
 /// A time far enough in the past that any session has expired.
 const LONG_AGO: Millis = Millis::MIN / 4;

@@ -1,5 +1,5 @@
-use ottla_machine::Machine;
 use ottla_metadata::NO_LEADER;
+use ottla_state_machine::Machine;
 use ottla_wire::messages::*;
 use ottla_wire::{ErrorCode, Uuid};
 

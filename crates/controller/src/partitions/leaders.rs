@@ -1,11 +1,11 @@
 //! Updates leaders and ISRs when a broker's availability changes, and runs the periodic leader
 //! elections.
 
-use ottla_machine::{Decision, Millis};
 use ottla_metadata::config::resolve;
 use ottla_metadata::config::topic;
 use ottla_metadata::version::ELR_VERSION;
 use ottla_metadata::{NO_LEADER, PartitionImage, TopicImage};
+use ottla_state_machine::{Decision, Millis};
 use ottla_wire::Uuid;
 use ottla_wire::messages::MetadataRecord;
 

@@ -4,9 +4,9 @@
 //! bootstrap records to an empty log in a single transaction, and gives every unfenced broker a
 //! fresh session.
 
-use ottla_machine::{Decision, Millis, Token};
 use ottla_metadata::version::{ELR_VERSION, METADATA_VERSION};
 use ottla_metadata::{MetadataVersion, ResourceType};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::messages::{
     AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord,
     FeatureLevelRecord, MetadataRecord, NoOpRecord,

@@ -1,6 +1,6 @@
 //! AllocateProducerIds, which gives a broker an exclusive block of 1,000 producer IDs.
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, MetadataRecord, ProducerIdsRecord,

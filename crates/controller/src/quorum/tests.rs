@@ -1,4 +1,4 @@
-use ottla_machine::Machine;
+use ottla_state_machine::Machine;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::update_features_request::FeatureUpdateKey;
 use ottla_wire::messages::*;
@@ -16,7 +16,7 @@ fn feature(name: &str, feature_level: i16) -> MetadataRecord {
 fn empty_logs_begin_with_kafkas_records() {
     let settings = Settings::new("cluster", 1, Default::default());
     let fresh = Controller::new(settings);
-    let decision = fresh.decide(ottla_machine::Token(1), Request::activate([1, 2]), 0);
+    let decision = fresh.decide(ottla_state_machine::Token(1), Request::activate([1, 2]), 0);
     let name = Some("Bootstrap records".to_owned());
     let expected: Vec<MetadataRecord> = vec![
         BeginTransactionRecord { name, ..Default::default() }.into(),
@@ -48,11 +48,11 @@ fn logs_with_a_metadata_version_get_no_first_records() {
 #[test]
 fn interrupted_first_transactions_are_aborted_and_repeated() {
     let mut controller = Controller::new(Settings::new("cluster", 1, Default::default()));
-    let decision = controller.decide(ottla_machine::Token(1), Request::activate([1, 2]), 0);
+    let decision = controller.decide(ottla_state_machine::Token(1), Request::activate([1, 2]), 0);
     for (offset, record) in (0..).zip(&decision.records[..3]) {
         controller.apply(offset, record);
     }
-    let again = controller.decide(ottla_machine::Token(1), Request::activate([1, 2]), 0);
+    let again = controller.decide(ottla_state_machine::Token(1), Request::activate([1, 2]), 0);
     assert!(matches!(again.records[0], MetadataRecord::AbortTransaction(_)));
     assert_eq!(again.records[1..], decision.records);
     for (offset, record) in (3..).zip(&again.records) {

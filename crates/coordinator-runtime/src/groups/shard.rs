@@ -9,8 +9,8 @@ use ottla_group_coordinator::{
     Body, Caller, Config, GroupCoordinator, GroupCounters, Metadata, Record, Request, Response,
     TopicChanges,
 };
-use ottla_machine::Answer;
 use ottla_metadata::MetadataImage;
+use ottla_state_machine::Answer;
 use ottla_wire::codec::EncodeError;
 use ottla_wire::records::{
     self, BatchHeader, EndTransactionMarker, EndedTransaction, ProducerEpoch,

@@ -1,6 +1,6 @@
 //! Classic group timeouts: member sessions, and the join and sync phases of a rebalance.
 
-use ottla_machine::{Decision, Millis};
+use ottla_state_machine::{Decision, Millis};
 
 use super::{ClassicGroup, Draft, JoinDeadline, State};
 use crate::coordinator::GroupCoordinator;

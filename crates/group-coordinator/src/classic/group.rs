@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::GroupMetadataValue;
 

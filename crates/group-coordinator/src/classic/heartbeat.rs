@@ -3,7 +3,7 @@
 //! A heartbeat renews the member's session and tells the member when it must rejoin. Version 3 adds
 //! static members.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 

@@ -6,7 +6,7 @@
 //! - v5 adds static members (KIP-345).
 //! - v9 lets a restarted static leader skip the assignment (KIP-814).
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::JoinGroupRequest;
 

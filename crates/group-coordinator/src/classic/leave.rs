@@ -5,7 +5,7 @@
 //!   how administrators remove them.
 //! - v5 adds a reason.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::leave_group_request::MemberIdentity;
 use ottla_wire::messages::leave_group_response::MemberResponse;

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use ottla_machine::{Millis, Token};
+use ottla_state_machine::{Millis, Token};
 use ottla_wire::messages::JoinGroupRequest;
 use ottla_wire::messages::group_metadata_value::MemberMetadata;
 

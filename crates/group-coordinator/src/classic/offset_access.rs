@@ -1,6 +1,6 @@
 //! Rules for committing, deleting and expiring a classic group's offsets.
 
-use ottla_machine::Answer;
+use ottla_state_machine::Answer;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
 

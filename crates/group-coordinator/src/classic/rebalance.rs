@@ -5,7 +5,7 @@
 //! generation. The leader's SyncGroup request (in `sync`) completes the rebalance. Responses are
 //! sent once the decision's records are committed.
 
-use ottla_machine::{Answer, Decision, Millis};
+use ottla_state_machine::{Answer, Decision, Millis};
 use ottla_wire::ErrorCode;
 use ottla_wire::group_explanation::Cause;
 use ottla_wire::messages::group_metadata_value::MemberMetadata;

@@ -2,7 +2,7 @@
 //!
 //! Version 1 reports which protocol each member uses (KIP-1099).
 
-use ottla_machine::{Decision, Token};
+use ottla_state_machine::{Decision, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::consumer_group_describe_response::{
     Assignment as DescribedAssignment, DescribedGroup, Member as DescribedMember, TopicPartitions,

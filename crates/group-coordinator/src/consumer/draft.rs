@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ottla_machine::{Answer, Decision, Millis};
+use ottla_state_machine::{Answer, Decision, Millis};
 use ottla_wire::group_explanation::Cause;
 use ottla_wire::messages::consumer_group_target_assignment_member_value::TopicPartition;
 use ottla_wire::messages::{

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ottla_machine::{Decision, Millis};
+use ottla_state_machine::{Decision, Millis};
 
 use super::draft::Draft;
 use super::state::ConsumerGroup;

@@ -5,7 +5,7 @@
 //! configured interval. Ottla shortens the interval during a rebalance and restores it once the
 //! group is stable.
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 
 /// Shortest heartbeat interval during a rebalance.
 const SHORTEST_MS: i64 = 200;

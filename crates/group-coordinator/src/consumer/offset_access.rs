@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::draft::Draft;

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 use regex::Regex;
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::Uuid;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::delete_groups_response::DeletableGroupResult;
 use ottla_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};

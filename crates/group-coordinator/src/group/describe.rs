@@ -7,7 +7,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use ottla_machine::{Decision, Token};
+use ottla_state_machine::{Decision, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::describe_groups_response::DescribedGroup;
 use ottla_wire::messages::list_groups_response::ListedGroup;

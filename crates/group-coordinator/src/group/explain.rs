@@ -1,7 +1,7 @@
 //! Reports details about a group that the Kafka protocol does not expose, for clients that request
 //! them.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::GroupExplanation;
 use ottla_wire::group_explanation::{ExplainedOffset, ExplainedTopic, Rebalance};
 

@@ -1,6 +1,6 @@
 //! The group types and the operations they have in common.
 
-use ottla_machine::{Answer, Millis};
+use ottla_state_machine::{Answer, Millis};
 use ottla_wire::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
 use ottla_wire::{ErrorCode, Uuid};
 

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::group_explanation::{Cause, Rebalance};
 
 use super::Group;

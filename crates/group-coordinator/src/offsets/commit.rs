@@ -9,7 +9,7 @@
 //! A consumer with manually assigned partitions commits with generation -1, and its group does not
 //! have to exist.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,

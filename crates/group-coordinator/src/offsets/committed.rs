@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use ottla_machine::{Millis, Offset};
+use ottla_state_machine::{Millis, Offset};
 use ottla_wire::Uuid;
 use ottla_wire::messages::{OffsetCommitKey, OffsetCommitValue};
 

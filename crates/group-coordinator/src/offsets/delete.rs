@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::messages::offset_delete_request::OffsetDeleteRequestTopic;
 use ottla_wire::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,

@@ -4,7 +4,7 @@
 //! The retention period starts when the group becomes empty. For simple consumers, and for topics
 //! that a stable consumer group does not subscribe to, it starts at the last commit.
 
-use ottla_machine::{Decision, Millis};
+use ottla_state_machine::{Decision, Millis};
 
 use super::Committed;
 use crate::coordinator::{GroupCoordinator, Touch};

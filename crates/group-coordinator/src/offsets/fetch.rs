@@ -10,7 +10,7 @@
 //! A partition without a committed offset returns -1. An unknown group is treated as having no
 //! committed offsets.
 
-use ottla_machine::{Decision, Token};
+use ottla_state_machine::{Decision, Token};
 use ottla_wire::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };

@@ -1,7 +1,7 @@
 //! Consumption rates, derived from committed offsets. They are hard state because each commit
 //! record includes its timestamp.
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 
 /// Longest period that a rate covers.
 const WINDOW_MS: Millis = 60_000;

@@ -1,5 +1,5 @@
-use ottla_machine::Machine;
 use ottla_sim::Subject;
+use ottla_state_machine::Machine;
 use ottla_wire::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };

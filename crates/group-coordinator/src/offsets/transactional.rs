@@ -8,7 +8,7 @@
 //! the producer. The records are the same as for OffsetCommit, but are written in a transactional
 //! batch and remain pending until the marker arrives.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,

@@ -1,6 +1,6 @@
 //! Handles ShareGroupDescribe (KIP-932).
 
-use ottla_machine::{Decision, Token};
+use ottla_state_machine::{Decision, Token};
 use ottla_wire::messages::share_group_describe_response::{
     Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
 };

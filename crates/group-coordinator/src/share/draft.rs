@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ottla_machine::{Decision, Millis};
+use ottla_state_machine::{Decision, Millis};
 use ottla_wire::messages::share_group_target_assignment_member_value::TopicPartition;
 use ottla_wire::messages::{
     ShareGroupCurrentMemberAssignmentKey, ShareGroupMemberMetadataKey, ShareGroupMetadataKey,

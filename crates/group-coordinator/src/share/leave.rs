@@ -1,6 +1,6 @@
 //! Removes share group members that leave or whose sessions expire.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
 use super::draft::Draft;

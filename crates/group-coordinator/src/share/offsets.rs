@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequestTopic;
 use ottla_wire::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::Uuid;
 
 use super::draft::Draft;

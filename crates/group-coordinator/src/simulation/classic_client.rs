@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_machine::{Millis, Token};
+use ottla_state_machine::{Millis, Token};
 use ottla_wire::messages::JoinGroupRequest;
 use ottla_wire::records::ProducerEpoch;
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_machine::{Millis, Token};
 use ottla_sim::Dice;
+use ottla_state_machine::{Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::leave_group_request::MemberIdentity;
 use ottla_wire::messages::sync_group_request::SyncGroupRequestAssignment;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_machine::{Millis, Token};
+use ottla_state_machine::{Millis, Token};
 use ottla_wire::codec::{decode_numbered, encode_numbered};
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ottla_wire::messages::consumer_protocol_assignment::TopicPartition as Assigned;

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_machine::Runner;
 use ottla_sim::{Dice, Subject};
+use ottla_state_machine::Runner;
 
 use crate::group::Group;
 use crate::harness::{Hard, Harness, hard_state};

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_machine::Millis;
 use ottla_sim::Dice;
+use ottla_state_machine::Millis;
 use ottla_wire::messages::initialize_share_group_state_response::{
     InitializeStateResult, PartitionResult,
 };

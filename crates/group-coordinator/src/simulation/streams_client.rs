@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::messages::StreamsGroupHeartbeatRequest;
 use ottla_wire::messages::streams_group_heartbeat_request::{
     Subtopology, TaskIds, TopicInfo, Topology,

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_machine::Millis;
 use ottla_sim::Dice;
+use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_machine::{Decision, Token};
+use ottla_state_machine::{Decision, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::streams_group_describe_response::{
     Assignment, DescribedGroup, Endpoint, KeyValue, Member as DescribedMember, Subtopology,

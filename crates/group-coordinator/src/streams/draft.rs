@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_machine::{Decision, Millis};
+use ottla_state_machine::{Decision, Millis};
 use ottla_wire::group_explanation::Cause;
 use ottla_wire::messages::streams_group_metadata_value::LastAssignmentConfig;
 use ottla_wire::messages::streams_group_target_assignment_member_value::TaskIds;

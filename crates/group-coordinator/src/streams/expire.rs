@@ -1,6 +1,6 @@
 //! Starts the timers of streams groups and handles their timeouts.
 
-use ottla_machine::{Decision, Millis};
+use ottla_state_machine::{Decision, Millis};
 
 use super::draft::Draft;
 use super::state::{MemberState, StreamsGroup};

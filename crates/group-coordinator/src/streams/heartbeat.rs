@@ -9,7 +9,7 @@
 //! lost response, the member would otherwise never start its new tasks or never release its old
 //! tasks to the group.
 
-use ottla_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::streams_group_heartbeat_response::{Status, TaskIds};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::messages::streams_group_heartbeat_response::Status;
 
 use super::draft::Draft;

@@ -2,7 +2,7 @@
 //! opened.
 use std::path::{Path, PathBuf};
 
-use ottla_journal::LogKey;
+use ottla_wal::LogKey;
 use ottla_wire::Uuid;
 use ottla_wire::records::HEADER_BYTES;
 use ottla_world::OpenMode;

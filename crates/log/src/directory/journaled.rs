@@ -2,7 +2,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use ottla_journal::{Journal, JournalSize, LogKey, Replay};
+use ottla_wal::{Journal, JournalSize, LogKey, Replay};
 use ottla_wire::Uuid;
 
 use super::LogDirectory;

@@ -1,6 +1,6 @@
 //! The high watermark, last stable offset and log start offset, and lookups by leader epoch and
 //! timestamp.
-use ottla_journal::Event;
+use ottla_wal::Event;
 use ottla_wire::ErrorCode;
 
 use super::Log;

@@ -1,7 +1,7 @@
 //! Log truncation, which a follower uses to remove records that its leader does not have.
 use std::sync::Arc;
 
-use ottla_journal::Event;
+use ottla_wal::Event;
 
 use super::condition::Needs;
 use super::{Log, RemotePart};

@@ -9,9 +9,9 @@ use std::collections::{HashMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 use ottla_controller::{Controller, Request, Response, Settings};
-use ottla_machine::{Answer, Runner, Step, Token};
 use ottla_metadata::{MetadataImage, MetadataVersion, Provenance};
 use ottla_raft::{AppendPosition, LogPosition};
+use ottla_state_machine::{Answer, Runner, Step, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{BeginTransactionRecord, MetadataRecord};
 use tokio::sync::oneshot;

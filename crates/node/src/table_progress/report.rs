@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use ottla_coordinator_runtime::metrics::Families;
+use ottla_iceberg::{Incidents, PartitionHistory};
 use ottla_supervision::{Job, JobKind, JobMonitor};
-use ottla_tables::{Incidents, PartitionHistory};
 
 /// Allowed table lag in addition to two commit intervals. It covers a failover and a round of table
 /// maintenance.

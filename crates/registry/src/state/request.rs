@@ -1,6 +1,6 @@
 //! Write requests, and the state machine that decides them.
 
-use ottla_machine::{Answer, Decision, Machine, Millis, Offset, Token};
+use ottla_state_machine::{Answer, Decision, Machine, Millis, Offset, Token};
 
 use super::content::{Metadata, Reference, RuleSet};
 use super::error::RegistryError;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_remote_log::{Error, LeaderStart, LockedLog};
+use ottla_tiered::{Error, LeaderStart, LockedLog};
 use tokio::time::{Instant, sleep};
 
 use super::followed::{Followed, FollowedPartition};

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ottla_log_store::{Journal, PartitionId};
+use ottla_diskless::{Journal, PartitionId};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::LogStoreManager;

@@ -13,7 +13,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_log_store::{Error, LEADER_EPOCH_GAP, Leader, LeaderLog, Leadership, LockedLog};
+use ottla_diskless::{Error, LEADER_EPOCH_GAP, Leader, LeaderLog, Leadership, LockedLog};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use ottla_log_store::{Journal, JournalId, LogStore, Parts};
+use ottla_diskless::{Journal, JournalId, LogStore, Parts};
 use ottla_metadata::config::BrokerValues;
 use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, UPLOAD_INTERVAL};
 use ottla_object_store::ObjectStore;

@@ -1,7 +1,7 @@
 //! The broker's tasks for snapshots and diskless topics, which keep object storage up to date with
 //! the partitions it leads.
 //!
-//! `ottla_log_store` implements the object formats and the protocol. This module adds scheduling,
+//! `ottla_diskless` implements the object formats and the protocol. This module adds scheduling,
 //! concurrency limits and metrics. It is inactive until [`crate::ReplicaManager::start_log_store`]
 //! is called.
 //!

@@ -18,8 +18,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use ottla_diskless::{Error, Journaled, LeaderLog, LockedLog};
 use ottla_log::Log;
-use ottla_log_store::{Error, Journaled, LeaderLog, LockedLog};
 use ottla_supervision::panics::CriticalGuard;
 use tokio::sync::Notify;
 

@@ -11,7 +11,7 @@ use ottla_log::{
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::{gets_snapshots, is_diskless};
 use ottla_metadata::config::{BrokerValues, Layers, Values, broker, resolve, topic};
-use ottla_remote_log::METADATA_TOPIC;
+use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::Uuid;
 
 /// Kafka's internal topics, which are never tiered regardless of their settings.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_log::{Isolation, Log, TimestampOffset};
-use ottla_remote_log::{Error, LockedLog, PartitionId};
+use ottla_tiered::{Error, LockedLog, PartitionId};
 use ottla_wire::ErrorCode;
 
 use super::settings::TopicTiering;

@@ -183,7 +183,7 @@ impl Cache {
 #[cfg(test)]
 mod tests {
     use ottla_log::Isolation;
-    use ottla_remote_log::RemoteRecords;
+    use ottla_tiered::RemoteRecords;
     use ottla_wire::Uuid;
 
     use super::*;

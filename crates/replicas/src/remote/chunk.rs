@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use ottla_log::{AbortedTransaction, ReadOptions};
-use ottla_remote_log::RemoteRecords;
+use ottla_tiered::RemoteRecords;
 use ottla_wire::records::BatchViews;
 
 /// One or more complete batches.

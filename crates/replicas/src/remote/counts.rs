@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use ottla_metadata::MetadataImage;
-use ottla_remote_log::{Activity, Observer, PartitionId};
+use ottla_tiered::{Activity, Observer, PartitionId};
 use parking_lot::Mutex;
 
 use super::quota::Quota;

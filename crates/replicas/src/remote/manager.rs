@@ -7,8 +7,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use ottla_metadata::config::BrokerValues;
 use ottla_object_store::ObjectStore;
-use ottla_remote_log::{Catalogue, MetadataLog, Parts, RemoteStorage};
 use ottla_supervision::{Job, JobMonitor};
+use ottla_tiered::{Catalogue, MetadataLog, Parts, RemoteStorage};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -70,7 +70,7 @@ impl ReplicaManager {
     /// [`ReplicaManager::configure`].
     ///
     /// The caller is responsible for the segments of deleted topics, and can pass the returned
-    /// storage to a [`ottla_remote_log::Deleter`].
+    /// storage to a [`ottla_tiered::Deleter`].
     pub fn start_remote_storage(
         self: &Arc<Self>,
         parts: RemoteStorageParts,

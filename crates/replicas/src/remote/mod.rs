@@ -1,7 +1,7 @@
 //! The broker's side of tiered storage: the tasks that copy and expire segments, and reads of
 //! remote records.
 //!
-//! `ottla_remote_log` manages the segments in object storage. This module adds scheduling, limits
+//! `ottla_tiered` manages the segments in object storage. This module adds scheduling, limits
 //! and metrics. It is inactive until [`crate::ReplicaManager::start_remote_storage`] is called.
 //!
 //! # Layout

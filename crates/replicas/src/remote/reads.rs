@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_log::{Isolation, ReadOptions, TimestampOffset};
-use ottla_remote_log::{Error, PartitionId};
 use ottla_supervision::JobKind;
+use ottla_tiered::{Error, PartitionId};
 use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};

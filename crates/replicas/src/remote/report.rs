@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_remote_log::Status;
+use ottla_tiered::Status;
 
 use super::RemoteCounts;
 use super::counts::AllCounts;

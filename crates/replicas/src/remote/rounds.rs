@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_remote_log::{Error, Leader, LockedLog, PartitionId, Status};
 use ottla_supervision::{Job, JobKind};
+use ottla_tiered::{Error, Leader, LockedLog, PartitionId, Status};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 

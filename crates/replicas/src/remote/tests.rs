@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ottla_log::{AbortedTransaction, Isolation, ReadOptions, TopicPartition};
 use ottla_metadata::MetadataImage;
 use ottla_object_store::Faults;
-use ottla_remote_log::RemoteRecords;
+use ottla_tiered::RemoteRecords;
 use ottla_wire::records::{BatchBuilder, BatchOptions, BatchViews};
 use ottla_wire::{ErrorCode, Uuid};
 use ottla_world::memory::{ManualClock, MemoryDisk};

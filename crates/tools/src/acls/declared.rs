@@ -2,7 +2,7 @@
 
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::permissions::title;
-use ottla_command_line::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, Stop};
 
 const ABOUT: &str = "This tool helps to manage acls on kafka.";
 

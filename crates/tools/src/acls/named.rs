@@ -4,7 +4,7 @@ use ottla_client::admin::{
     Acl, AclOperation, AclPermission, PatternFilter, PatternType, Principal, ResourceType,
 };
 use ottla_cluster_view::permissions::title;
-use ottla_command_line::options::{Options, Stop};
+use ottla_tool_options::options::{Options, Stop};
 
 use super::shown::{Resource, pattern_name};
 

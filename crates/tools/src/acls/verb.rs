@@ -5,10 +5,10 @@ use std::process::ExitCode;
 
 use ottla_client::admin::{Acl, AclFilter, Admin};
 use ottla_client::{ApiError, Error};
-use ottla_command_line::connect;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::{Options, Stop, end};
-use ottla_command_line::{old_options, output};
+use ottla_tool_options::connect;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::{Options, Stop, end};
+use ottla_tool_options::{old_options, output};
 
 use super::declared;
 use super::named::{self, Mistake};

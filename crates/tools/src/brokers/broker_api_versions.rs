@@ -7,10 +7,10 @@ use std::process::ExitCode;
 use ottla_client::admin::{Admin, ApiVersionRange, BrokerApiVersions};
 use ottla_client::cluster::Node;
 use ottla_client::{Error, ErrorKind};
-use ottla_command_line::connect;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::{Parser, Stop, end};
-use ottla_command_line::output;
+use ottla_tool_options::connect;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::{Parser, Stop, end};
+use ottla_tool_options::output;
 use ottla_wire::ApiKey;
 use ottla_wire::api::ListenerScope;
 

@@ -9,11 +9,11 @@ use std::process::ExitCode;
 
 use ottla_client::admin::{Admin, ClusterNode, DescribeClusterOptions};
 use ottla_client::{Error, ErrorKind};
-use ottla_command_line::connect;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::mode::Mode;
-use ottla_command_line::options::{Argument, Arguments, Command, Stop, end};
-use ottla_command_line::output;
+use ottla_tool_options::connect;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::mode::Mode;
+use ottla_tool_options::options::{Argument, Arguments, Command, Stop, end};
+use ottla_tool_options::output;
 
 use super::broker_api_versions;
 

@@ -6,11 +6,11 @@ use std::process::ExitCode;
 
 use ottla_client::Error;
 use ottla_client::admin::{Admin, BrokerApiVersions, FeatureUpdate, FeatureUpgrade};
-use ottla_command_line::connect;
-use ottla_command_line::options::{Argument, Arguments, Command, Stop, end};
-use ottla_command_line::output;
 use ottla_metadata::MetadataVersion;
 use ottla_metadata::version::{METADATA_VERSION, SHARE_VERSION, STREAMS_VERSION};
+use ottla_tool_options::connect;
+use ottla_tool_options::options::{Argument, Arguments, Command, Stop, end};
+use ottla_tool_options::output;
 
 use levels::{levels_of_release, print_dependencies, print_mapping};
 

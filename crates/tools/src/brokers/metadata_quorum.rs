@@ -9,11 +9,11 @@ use ottla_client::Error;
 use ottla_client::admin::{
     Admin, DescribeClusterOptions, QuorumEndpoint, QuorumInfo, QuorumReplica,
 };
-use ottla_command_line::connect::{self, Properties};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::files;
-use ottla_command_line::options::{Argument, Arguments, Command, Stop, end};
-use ottla_command_line::output;
+use ottla_tool_options::connect::{self, Properties};
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::files;
+use ottla_tool_options::options::{Argument, Arguments, Command, Stop, end};
+use ottla_tool_options::output;
 use ottla_wire::{ErrorCode, Uuid};
 
 use crate::table::table;

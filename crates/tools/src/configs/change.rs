@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use ottla_client::admin::{Admin, AlterConfigOp, ConfigAlteration, ConfigResource};
-use ottla_command_line::connect;
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
+use ottla_tool_options::connect;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 
 use super::entity::{Entities, Kind};
 use super::trouble::Trouble;

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use ottla_client::admin::{Admin, ConfigEntry};
-use ottla_command_line::output;
 use ottla_metadata::version::SHARE_VERSION;
+use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::describe::entries;

@@ -1,8 +1,8 @@
 //! The options of `kafka-configs.sh`.
 
-use ottla_command_line::options::Parser;
 use ottla_metadata::config::group::{CLIENT_METRICS_KEYS, GROUP_KEYS, INTERNAL_GROUP_KEYS};
 use ottla_metadata::config::{broker, topic};
+use ottla_tool_options::options::Parser;
 
 use super::quota_names::{CLIENT, IP, USER};
 

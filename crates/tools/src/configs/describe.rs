@@ -4,7 +4,7 @@ use ottla_client::admin::{
     Admin, ConfigEntry, ConfigResource, ConfigResourceKind, ConfigSource, DescribeClusterOptions,
     DescribeConfigsOptions, GroupsFilter,
 };
-use ottla_command_line::output;
+use ottla_tool_options::output;
 
 use super::entity::{Entities, Kind};
 use super::quotas;

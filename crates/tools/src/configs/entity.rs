@@ -3,7 +3,7 @@
 use std::net::ToSocketAddrs as _;
 
 use ottla_client::admin::{ConfigResourceKind, ConfigSource};
-use ottla_command_line::options::{Options, Stop};
+use ottla_tool_options::options::{Options, Stop};
 
 /// Options that select both a type and an entity.
 const NAMED: [(&str, Kind); 8] = [

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use ottla_client::admin::{
     Admin, ClientQuotas, QuotaAlteration, QuotaEntity, QuotaFilter, QuotaMatch, ScramMechanism,
 };
-use ottla_command_line::output;
 use ottla_java::number::double_text;
 use ottla_java::order::{sort_as_hash_map, sort_as_sized_hash_map};
+use ottla_tool_options::output;
 
 use super::entity::{Entities, Kind};
 use super::quota_names::{CLIENT, IP};

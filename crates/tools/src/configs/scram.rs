@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use ottla_client::ErrorCode;
 use ottla_client::admin::{Admin, ScramAlteration, ScramMechanism};
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
 use ottla_security::scram::{ITERATIONS_DEFAULT, ITERATIONS_MIN};
+use ottla_tool_options::output;
 
 use super::trouble::Trouble;
 

@@ -2,7 +2,7 @@
 //! there are several groups. Performs no I/O.
 
 use ottla_client::TopicPartition;
-use ottla_command_line::files::Mistake;
+use ottla_tool_options::files::Mistake;
 
 /// Longer fields are always quoted.
 const UNQUOTED_MAX: usize = 24;

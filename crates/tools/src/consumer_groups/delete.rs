@@ -3,10 +3,10 @@
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, TopicRef};
 use ottla_client::{ApiError, Error};
-use ottla_command_line::connect;
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::connect;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::failure::{Failure, named, report_undeleted, tell};

@@ -5,7 +5,7 @@ use std::io::Write as _;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, CommittedOffset, GroupDescription, GroupMember, OffsetSpec};
-use ottla_command_line::options::{Options, Stop};
+use ottla_tool_options::options::{Options, Stop};
 
 use super::failure::{Failure, tell};
 use super::tables::{self, Columns, MemberRow, OffsetRow, StateRow};

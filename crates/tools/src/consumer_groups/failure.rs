@@ -1,8 +1,8 @@
 //! The errors of this tool and how each is reported.
 
 use ottla_client::{ApiError, Error};
-use ottla_command_line::options::Stop;
-use ottla_command_line::{connect, output};
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::{connect, output};
 
 /// The reason an action stopped early.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! The options of `consumer-groups` and their valid combinations.
 
-use ottla_command_line::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, Stop};
 
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of consumer groups.";
@@ -267,7 +267,7 @@ fn check_reset(options: &Options<'_>) -> Result<(), Stop> {
             Err(options.usage("Option [reset-offsets] only accepts one of [execute] and [dry-run]"))
         }
         (false, false) => {
-            ottla_command_line::output::warn(
+            ottla_tool_options::output::warn(
                 "No action will be performed as the --execute option is missing. In version 5.0, this command will require either --dry-run or --execute to be specified. You should add the --dry-run option explicitly if you are scripting this command and want to keep the current default behavior without prompting.",
             );
             Ok(())

@@ -5,11 +5,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, CommittedOffset, OffsetAndMetadata, OffsetSpec};
-use ottla_command_line::files;
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
 use ottla_java::duration::parse_duration;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::files;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::csv::{self, Line};

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
-use ottla_command_line::connect;
-use ottla_command_line::options::{Options, Stop, end};
-use ottla_command_line::output;
+use ottla_tool_options::connect;
+use ottla_tool_options::options::{Options, Stop, end};
+use ottla_tool_options::output;
 
 use super::failure::{Failure, tell};
 use super::{delete, describe, list, options, reset};

@@ -1,6 +1,6 @@
 //! The options of `kafka-delegation-tokens.sh` and their valid combinations.
 
-use ottla_command_line::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, Stop};
 
 const ABOUT: &str = "This tool helps to create, renew, expire, or describe delegation tokens.";
 const ACTIONS: [&str; 4] = ["create", "renew", "expire", "describe"];

@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ottla_client::admin::{Admin, DelegationToken, NewDelegationToken, Principal};
-use ottla_command_line::connect;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::mode::Mode;
-use ottla_command_line::options::{Options, Stop, end};
-use ottla_command_line::output;
+use ottla_tool_options::connect;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::mode::Mode;
+use ottla_tool_options::options::{Options, Stop, end};
+use ottla_tool_options::output;
 
 use super::declared;
 use crate::local_time::date;

@@ -1,7 +1,7 @@
 //! Decodes record keys and values as text, or as JSON for Kafka's internal topics.
 
 use bytes::Bytes;
-use ottla_command_line::message_json::{json, with_state_name};
+use ottla_tool_options::message_json::{json, with_state_name};
 use ottla_wire::codec::Tree;
 use ottla_wire::messages::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, GroupRecordKey, GroupRecordValue,

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
-use ottla_command_line::message_json::json;
+use ottla_tool_options::message_json::json;
 use ottla_wire::Message;
 use ottla_wire::Reader;
 use ottla_wire::messages::{

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use ottla_command_line::options::{Options, Parser, Stop, end};
+use ottla_tool_options::options::{Options, Parser, Stop, end};
 
 use super::decode::{Decoder, PlainDecoder};
 use super::{Findings, Settings, file_name, index_files, segment, state_files};

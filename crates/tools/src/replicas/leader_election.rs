@@ -4,12 +4,12 @@ use std::process::ExitCode;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, ElectionKind};
-use ottla_command_line::connect::{self, Properties};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::files;
-use ottla_command_line::options::{Options, Parser, Stop, end};
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::connect::{self, Properties};
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::files;
+use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 use serde_json::Value;
 

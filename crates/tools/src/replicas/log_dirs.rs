@@ -5,12 +5,12 @@ use std::process::ExitCode;
 
 use ottla_client::ApiError;
 use ottla_client::admin::{Admin, DescribeClusterOptions, LogDirDescription, ReplicaLog};
-use ottla_command_line::connect;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::message_json::json_string;
-use ottla_command_line::options::{Options, Parser, Stop, end};
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::connect;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::message_json::json_string;
+use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::output;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {

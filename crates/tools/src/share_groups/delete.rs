@@ -2,9 +2,9 @@
 
 use ottla_client::Error;
 use ottla_client::admin::Admin;
-use ottla_command_line::connect;
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
+use ottla_tool_options::connect;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 
 use super::list;
 use crate::consumer_groups::failure::{Failure, report_undeleted, tell};

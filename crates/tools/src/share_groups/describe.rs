@@ -3,8 +3,8 @@
 use std::io::Write as _;
 
 use ottla_client::admin::{Admin, GroupDescription};
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 
 use super::{list, tables};
 use crate::consumer_groups::failure::{Failure, tell};

@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, HashMap};
 
 use ottla_client::admin::{Admin, ConfigResource, ConfigResourceKind, OffsetSpec};
 use ottla_client::{ConsumerRecord, Producer, ProducerConfig, TopicPartition};
-use ottla_command_line::options::{Options, Stop};
-use ottla_command_line::output;
+use ottla_tool_options::options::{Options, Stop};
+use ottla_tool_options::output;
 
 use self::letter::{DeadLetterRecords, returned};
 use self::reader::Reader;

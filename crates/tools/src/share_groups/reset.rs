@@ -4,9 +4,9 @@ use std::collections::HashMap;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, OffsetSpec};
-use ottla_command_line::options::{Options, Stop};
-use ottla_command_line::{connect, output};
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::options::{Options, Stop};
+use ottla_tool_options::{connect, output};
 use ottla_wire::ErrorCode;
 
 use crate::consumer_groups::failure::Failure;

@@ -1,9 +1,9 @@
 //! The application's internal topics: repartition, changelog and foreign-key join topics.
 
 use ottla_client::admin::{Admin, TopicRef};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 
 use super::trouble::Trouble;
 

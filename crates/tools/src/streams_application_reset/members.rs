@@ -2,9 +2,9 @@
 
 use ottla_client::ErrorCode;
 use ottla_client::admin::{Admin, GroupMember, MemberPartitions};
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 
 use super::trouble::Trouble;
 

@@ -1,7 +1,7 @@
 //! The options of `streams-application-reset` and their valid combinations.
 
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::{Options, Parser, Stop};
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::{Options, Parser, Stop};
 
 use super::trouble::Trouble;
 

@@ -5,12 +5,12 @@ use std::collections::HashMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ottla_client::{Consumer, TopicPartition};
-use ottla_command_line::files;
-use ottla_command_line::mode::Mode;
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
 use ottla_java::duration::parse_duration;
 use ottla_java::order::{sort_as_hash_map, sort_as_sized_hash_map};
+use ottla_tool_options::files;
+use ottla_tool_options::mode::Mode;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 
 use super::offset_file::{self, Mistake};
 use super::options::{number, text};

@@ -1,8 +1,8 @@
 //! The error type of `ottla streams-application-reset`.
 
 use ottla_client::{ApiError, Error};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::Stop;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::Stop;
 
 /// The reason the tool stopped.
 #[derive(Debug)]

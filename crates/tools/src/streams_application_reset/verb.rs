@@ -5,12 +5,12 @@ use std::process::ExitCode;
 use ottla_client::Consumer;
 use ottla_client::admin::Admin;
 use ottla_client::consumer::ConsumerConfig;
-use ottla_command_line::connect;
-use ottla_command_line::files::{self, FileError};
-use ottla_command_line::mode::Mode;
-use ottla_command_line::options::{Options, Stop, end};
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::connect;
+use ottla_tool_options::files::{self, FileError};
+use ottla_tool_options::mode::Mode;
+use ottla_tool_options::options::{Options, Stop, end};
+use ottla_tool_options::output;
 
 use super::trouble::Trouble;
 use super::{internal_topics, members, options, positions};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use ottla_client::Error;
 use ottla_client::admin::Admin;
-use ottla_command_line::connect;
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::connect;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 
 use super::{describe, internal_topics, list};
 use crate::consumer_groups::delete::{delete_offsets_of, named_partitions};

@@ -5,8 +5,8 @@ use std::io::Write as _;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, OffsetSpec, StreamsGroupDescription};
-use ottla_command_line::options::{Options, Stop};
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::options::{Options, Stop};
 
 use super::tables::{self, OffsetRow};
 use super::{list, topology};
@@ -72,7 +72,7 @@ fn print_topology(description: &StreamsGroupDescription) -> Result<bool, Failure
     let id = &group.group_id;
     let reason = match (group.topology_description_status, &group.topology_description) {
         (AVAILABLE, Some(topology)) => {
-            ottla_command_line::output::line(topology::text(topology))?;
+            ottla_tool_options::output::line(topology::text(topology))?;
             return Ok(true);
         }
         (NOT_STORED, _) => format!("No topology description is stored for streams group '{id}'."),

@@ -1,9 +1,9 @@
 //! `--list`: lists streams groups and their states.
 
 use ottla_client::admin::{Admin, GroupListing, GroupsFilter};
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 
 use crate::consumer_groups::failure::Failure;
 

@@ -1,6 +1,6 @@
 //! The options of `streams-groups` and their valid combinations.
 
-use ottla_command_line::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, Stop};
 
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of streams groups.";

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, StreamsGroupDescription};
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::{internal_topics, list};

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use ottla_command_line::connect;
-use ottla_command_line::options::{Options, Stop, end};
+use ottla_tool_options::connect;
+use ottla_tool_options::options::{Options, Stop, end};
 
 use super::{delete, describe, list, options, reset};
 use crate::consumer_groups::failure::Failure;

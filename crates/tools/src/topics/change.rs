@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use ottla_client::admin::{Admin, CreateTopicsOptions, NewPartitions, NewTopic, TopicRef};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
 use ottla_metadata::config::topic;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::select::{ensure_found, matching};

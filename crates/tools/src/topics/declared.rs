@@ -1,8 +1,8 @@
 //! The options of `kafka-topics.sh` and their valid combinations.
 
-use ottla_command_line::options::{Options, Parser, Stop};
-use ottla_command_line::output;
 use ottla_metadata::config::topic;
+use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::output;
 
 const CONFIGS_ARE_ELSEWHERE: &str =
     " (To alter topic configurations, the kafka-configs tool can be used.)";

@@ -7,10 +7,10 @@ use ottla_client::admin::{
     DescribeConfigsOptions, PartitionDescription, TopicDescription, TopicRef,
 };
 use ottla_client::cluster::Node;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::Options;
-use ottla_command_line::output;
 use ottla_java::order::{sort_as_hash_map, sort_as_sized_hash_map};
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::Options;
+use ottla_tool_options::output;
 use ottla_wire::Uuid;
 
 use super::select::{ensure_found, matching};

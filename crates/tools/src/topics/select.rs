@@ -1,9 +1,9 @@
 //! Lists topics and matches them against a regular expression.
 
 use ottla_client::admin::Admin;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::{Options, Stop};
-use ottla_command_line::output;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::{Options, Stop};
+use ottla_tool_options::output;
 
 use crate::topic_filter::TopicFilter;
 

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, old_options};
+use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::{connect, old_options};
 
 use super::{change, declared, describe, select};
 

@@ -1,6 +1,6 @@
 //! The subcommands of `kafka-transactions.sh` and their flags.
 
-use ottla_command_line::options::{Argument, Command};
+use ottla_tool_options::options::{Argument, Command};
 
 /// Declares the tool and its subcommands.
 pub(super) fn command() -> Command {

@@ -6,9 +6,9 @@ use std::collections::HashMap;
 use ottla_client::admin::{Admin, TopicRef, TransactionToAbort, TransactionsFilter};
 use ottla_client::{Error, TopicPartition};
 use ottla_cluster_view::transactions::{Part, parts};
-use ottla_command_line::options::{Arguments, Stop};
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::options::{Arguments, Stop};
+use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::show::named_partition;

@@ -2,9 +2,9 @@
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, TransactionsFilter};
-use ottla_command_line::options::{Arguments, Stop};
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::options::{Arguments, Stop};
+use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::{because, failed, now_ms};

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use ottla_client::Error;
-use ottla_command_line::connect;
-use ottla_command_line::options::{Stop, end};
+use ottla_tool_options::connect;
+use ottla_tool_options::options::{Stop, end};
 
 use super::{declared, hanging, show};
 

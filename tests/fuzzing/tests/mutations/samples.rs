@@ -1,7 +1,7 @@
 //! Valid inputs for each target.
 
 use ottla_connectors::mongodb::bson::Document;
-use ottla_data_files::avro::{Codec, Writer};
+use ottla_file_formats::avro::{Codec, Writer};
 
 /// Table map and rows of `INSERT INTO t VALUES (2000, 3, 1, 1, POINT(1, 2), 'a', 'a', '{"a":1}', 'x', 1.5, 't')`.
 const MAP: &str = "6e000000000001000169000174000b0d100303fffefef50ff6fc0d010104fe03f701040400050202db070101d00305083ffc\

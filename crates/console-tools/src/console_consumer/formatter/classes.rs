@@ -1,7 +1,7 @@
 //! The formatter classes of Kafka's tools.
 
 use ottla_client::consumer::ConsumerRecord;
-use ottla_command_line::connect::Properties;
+use ottla_tool_options::connect::Properties;
 use ottla_wire::records::TimestampType;
 
 use super::internal_topics::InternalTopic;

@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 use std::io::Write as _;
 
-use ottla_command_line::connect::Properties;
-use ottla_command_line::output;
 use ottla_java::number::{double_text, float_text};
+use ottla_tool_options::connect::Properties;
+use ottla_tool_options::output;
 
 use super::Unwritable;
 use super::windowed::Windowed;

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use ottla_client::consumer::ConsumerRecord;
-use ottla_command_line::message_json;
+use ottla_tool_options::message_json;
 use ottla_wire::DecodeError;
 use ottla_wire::codec::Tree;
 use ottla_wire::messages::{

@@ -4,7 +4,7 @@
 use std::io::Write as _;
 
 use ottla_client::consumer::ConsumerRecord;
-use ottla_command_line::connect::Properties;
+use ottla_tool_options::connect::Properties;
 use ottla_wire::records::TimestampType;
 
 use super::Unwritable;

@@ -4,9 +4,9 @@ use std::io::Write as _;
 use std::sync::Arc;
 
 use ottla_client::consumer::ConsumerRecord;
-use ottla_command_line::connect::Properties;
 use ottla_serializers as serializers;
 use ottla_serializers::ReaderSettings;
+use ottla_tool_options::connect::Properties;
 use ottla_wire::records::TimestampType;
 
 use super::Unwritable;

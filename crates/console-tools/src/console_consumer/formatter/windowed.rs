@@ -3,7 +3,7 @@
 
 use std::io::Write as _;
 
-use ottla_command_line::connect::Properties;
+use ottla_tool_options::connect::Properties;
 
 use super::Unwritable;
 use super::deserializer::{Deserializer, PACKAGE};

@@ -1,8 +1,8 @@
 //! The options of `kafka-verifiable-share-consumer.sh` and the settings derived from them.
 
 use ottla_client::AcknowledgeType;
-use ottla_command_line::connect::Properties;
-use ottla_command_line::options::{Argument, Command, Stop};
+use ottla_tool_options::connect::Properties;
+use ottla_tool_options::options::{Argument, Command, Stop};
 
 use crate::verifiable_consumer::declared::connecting;
 use crate::verifiable_options;

@@ -10,11 +10,11 @@ use ottla_client::consumer::AcknowledgementCommit;
 use ottla_client::{
     AcknowledgeType, Admin, Error, ShareConsumer, ShareConsumerConfig, ShareRecord, TopicPartition,
 };
-use ottla_command_line::failure::Failure;
-use ottla_command_line::message_json::json_string;
-use ottla_command_line::options::Stop;
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::message_json::json_string;
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::output;
 
 use super::declared::{Commit, Declared, TYPES};
 use crate::interrupt::Interrupt;

@@ -1,6 +1,6 @@
-use ottla_machine::Machine;
 use ottla_metadata::NO_LEADER;
 use ottla_metadata::config::tiering::DISKLESS_ENABLE;
+use ottla_state_machine::Machine;
 use ottla_wire::Uuid;
 use ottla_wire::messages::{BrokerHeartbeatRequest, ResponseBody, alter_partition_request};
 

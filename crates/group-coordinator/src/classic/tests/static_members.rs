@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use ottla_machine::Token;
+use ottla_state_machine::Token;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::leave_group_request::MemberIdentity;
 use ottla_wire::messages::{HeartbeatRequest, JoinGroupResponse, LeaveGroupRequest};

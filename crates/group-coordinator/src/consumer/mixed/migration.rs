@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_machine::{Decision, Millis};
+use ottla_state_machine::{Decision, Millis};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::consumer_group_member_metadata_value::{
     ClassicMemberMetadata, ClassicProtocol,

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::Uuid;
 
 use super::member::{Assignment, Member};

@@ -1,7 +1,7 @@
 //! The soft state of a consumer group: member deadlines and scheduled work.
 
 use imbl::OrdMap;
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 
 use crate::request::VisibleTopics;
 

@@ -1,7 +1,7 @@
 //! The soft state of a share group: member sessions and partition initialization attempts.
 
 use imbl::OrdMap;
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::Uuid;
 
 #[derive(Clone, Debug, Default)]

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_machine::Millis;
 use ottla_sim::{Crash, Dice};
+use ottla_state_machine::Millis;
 use ottla_transaction_coordinator::{Config, Partitions};
 use ottla_wire::records::ProducerEpoch;
 

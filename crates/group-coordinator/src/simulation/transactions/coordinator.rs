@@ -3,8 +3,8 @@
 use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
-use ottla_machine::{Machine, Token};
 use ottla_sim::Subject;
+use ottla_state_machine::{Machine, Token};
 use ottla_wire::messages::{TransactionLogKey, TransactionLogValue};
 
 use crate::harness::BEGIN;

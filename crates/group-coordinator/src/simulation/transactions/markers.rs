@@ -1,7 +1,7 @@
 //! In-flight transaction markers, which can be delayed, duplicated, reordered or sent by a previous
 //! coordinator.
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_transaction_coordinator::{Markers, Partitions};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{EndedTransaction, ProducerEpoch};

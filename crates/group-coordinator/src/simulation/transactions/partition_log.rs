@@ -8,7 +8,7 @@ use ottla_log::{
     AppendError, AppendOrigin, Isolation, LeaderAppend, Log, LogConfig, OpenLog, ReadOptions,
     Verification, VerificationGuard, Verifying,
 };
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{
     BatchBuilder, BatchOptions, BatchViews, EndedTransaction, ProducerEpoch,

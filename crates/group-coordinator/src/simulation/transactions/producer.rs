@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 use ottla_wire::records::ProducerEpoch;
 
 use super::partition_log::Sent;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 
 use super::member::Member;
 use super::soft_state::SoftState;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use ottla_machine::Millis;
+use ottla_state_machine::Millis;
 
 use crate::streams::tasks::TaskId;
 use crate::streams::topology::Configured;

@@ -6,7 +6,7 @@
 //! flush.
 use std::sync::Arc;
 
-use ottla_journal::{Append, Committed, Event, Journal, LogKey};
+use ottla_wal::{Append, Committed, Event, Journal, LogKey};
 
 use crate::config::Durability;
 use crate::error::{Error, Result};

@@ -1,6 +1,6 @@
 //! Restores records from the write-ahead log (WAL) that are missing from the segments after a
 //! crash.
-use ottla_journal::{LogPlan, PlannedAppend, Replay};
+use ottla_wal::{LogPlan, PlannedAppend, Replay};
 use ottla_wire::records::{BatchView, BatchViews};
 
 use crate::append::AppendOrigin;

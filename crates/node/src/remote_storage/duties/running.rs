@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_log_store::{LogStore, Parts};
+use ottla_diskless::{LogStore, Parts};
 use ottla_metadata::{MetadataDelta, MetadataImage, TopicChangeKind};
 use ottla_object_store::ObjectStore;
 use tokio::sync::{Notify, watch};

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_log_store::{ClusterView, LogStore, SWEEP_GRACE, Swept};
+use ottla_diskless::{ClusterView, LogStore, SWEEP_GRACE, Swept};
 use ottla_metadata::config::{Layers, Values, tiering};
 use ottla_metadata::{ConfigResource, MetadataImage};
 use ottla_supervision::{JobKind, JobMonitor};

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_controller::{TAKE_OVER_VERSION, is_whole_in_store, may_take_over};
-use ottla_log_store::{LogStore, PartitionId};
+use ottla_diskless::{LogStore, PartitionId};
 use ottla_metadata::{LeaderRecovery, MetadataImage, PartitionImage};
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_diskless::{LogStore, Stored};
 use ottla_log::{Log, LogDirectory, Tiering, TopicPartition};
-use ottla_log_store::{LogStore, Stored};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::is_enabled;
 use ottla_object_store::{ObjectStore, StoreError};
-use ottla_remote_log::{FoundSegment, FoundSegments, PartitionId, RemoteSegment};
 use ottla_replicas::SettingsSource;
+use ottla_tiered::{FoundSegment, FoundSegments, PartitionId, RemoteSegment};
 
 use super::gaps::gaps;
 use super::listing::SnapshotFolders;
@@ -273,21 +273,21 @@ impl From<StoreError> for DownloadError {
     }
 }
 
-impl From<ottla_log_store::Error> for DownloadError {
-    fn from(error: ottla_log_store::Error) -> Self {
+impl From<ottla_diskless::Error> for DownloadError {
+    fn from(error: ottla_diskless::Error) -> Self {
         match error {
-            ottla_log_store::Error::Store(error) => error.into(),
-            ottla_log_store::Error::Unreadable { .. } => Self::Damage(error.to_string()),
+            ottla_diskless::Error::Store(error) => error.into(),
+            ottla_diskless::Error::Unreadable { .. } => Self::Damage(error.to_string()),
             error => Self::Other(error.into()),
         }
     }
 }
 
-impl From<ottla_remote_log::Error> for DownloadError {
-    fn from(error: ottla_remote_log::Error) -> Self {
+impl From<ottla_tiered::Error> for DownloadError {
+    fn from(error: ottla_tiered::Error) -> Self {
         match error {
-            ottla_remote_log::Error::Store(error) => error.into(),
-            ottla_remote_log::Error::Unreadable { .. } => Self::Damage(error.to_string()),
+            ottla_tiered::Error::Store(error) => error.into(),
+            ottla_tiered::Error::Unreadable { .. } => Self::Damage(error.to_string()),
             error => Self::Other(error.into()),
         }
     }

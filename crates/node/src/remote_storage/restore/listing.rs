@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_metadata::MetadataImage;
 use ottla_object_store::{ObjectStore, StoreError, list_all};
-use ottla_remote_log::PartitionId;
+use ottla_tiered::PartitionId;
 use ottla_wire::Uuid;
 
 use crate::remote_storage::images::{SNAPSHOTS, SnapshotObject};

@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, stream};
 use ottla_coordinator_runtime::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use ottla_log::TopicPartition;
 use ottla_metadata::TopicImage;
-use ottla_remote_log::{Event, METADATA_TOPIC, PartitionId};
+use ottla_tiered::{Event, METADATA_TOPIC, PartitionId};
 use ottla_wire::Uuid;
 
 use super::directories::{Directories, Directory};

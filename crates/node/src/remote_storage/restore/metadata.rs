@@ -11,7 +11,7 @@ use ottla_metadata::config::tiering::STORE_ID;
 use ottla_metadata::{
     ApplyError, MetadataImage, NO_LEADER, Provenance, Replayer, ResourceType, directory,
 };
-use ottla_remote_log::METADATA_TOPIC;
+use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::Uuid;
 use ottla_wire::messages::{
     ConfigRecord, MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord,

@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use ottla_log_store::{LogStore, Parts};
+use ottla_diskless::{LogStore, Parts};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, STORE_URL};
 use ottla_object_store::{ObjectStore, StoreError};
-use ottla_remote_log::METADATA_TOPIC;
 use ottla_replicas::SettingsSource;
+use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::Uuid;
 use ottla_world::{Clock, Disk, Random};
 

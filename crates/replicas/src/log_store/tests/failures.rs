@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ottla_log::Isolation;
 use ottla_object_store::{ObjectStore, list_all};
-use ottla_remote_log::SegmentState;
+use ottla_tiered::SegmentState;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 use ottla_world::memory::MemoryDisk;
 use tokio::time::sleep;

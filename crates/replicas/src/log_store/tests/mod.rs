@@ -13,8 +13,8 @@ mod take_over;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_diskless::{LogStore, Parts, Stored};
 use ottla_log::Appended;
-use ottla_log_store::{LogStore, Parts, Stored};
 use ottla_metadata::MetadataDelta;
 use ottla_metadata::config::tiering::DISKLESS_ENABLE;
 use ottla_wire::Uuid;

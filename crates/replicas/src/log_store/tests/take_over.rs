@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use ottla_diskless::LockedLog;
 use ottla_log::Isolation;
-use ottla_log_store::LockedLog;
 use ottla_metadata::config::tiering::DISKLESS_ENABLE;
 use ottla_object_store::Faults;
 use ottla_wire::ErrorCode;

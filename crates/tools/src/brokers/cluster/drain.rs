@@ -11,8 +11,8 @@ use ottla_cluster_view::moves::{
 };
 use ottla_cluster_view::text::shell_word;
 use ottla_cluster_view::timeouts::within;
-use ottla_command_line::options::{Argument, Arguments, Command, Stop};
-use ottla_command_line::{connect, output};
+use ottla_tool_options::options::{Argument, Arguments, Command, Stop};
+use ottla_tool_options::{connect, output};
 use tokio::time::{Instant, sleep};
 
 /// How often to poll the cluster, since there are no events for reassignment progress.

@@ -1,12 +1,12 @@
 //! The default feature levels of each release, and the dependencies between features.
 
-use ottla_command_line::options::Stop;
-use ottla_command_line::output;
 use ottla_metadata::MetadataVersion;
 use ottla_metadata::version::{
     ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, SHARE_VERSION, STREAMS_VERSION,
     TRANSACTION_VERSION,
 };
+use ottla_tool_options::options::Stop;
+use ottla_tool_options::output;
 
 /// The features other than `metadata.version`, in Kafka's order. For each level, starting at 1, the
 /// list gives the first `metadata.version` that enables it by default.

@@ -1,6 +1,6 @@
 //! The options of `kafka-reassign-partitions.sh` and their valid combinations.
 
-use ottla_command_line::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, Stop};
 
 const ACTIONS: [&str; 5] = ["generate", "execute", "verify", "cancel", "list"];
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, DescribeClusterOptions, ReplicaMove};
 use ottla_cluster_view::moves::throttle::Transfers;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::output;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, DescribeClusterOptions};
-use ottla_command_line::output;
+use ottla_tool_options::output;
 
 use super::assignment::{Broker, assign};
 use super::plan::{Assignments, as_json, joined, repeated, topics};

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use ottla_client::Error;
 use ottla_client::admin::{Admin, AlterConfigOp, ConfigResourceKind, DescribeClusterOptions};
 use ottla_cluster_view::moves::throttle::{RATES, REPLICAS, Transfers, alter, alteration};
-use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
+use ottla_tool_options::output;
 
 use super::plan::{Assignments, joined};
 use super::trouble::Trouble;

@@ -1,9 +1,9 @@
 //! The tool's errors. As in the Apache tool, they are printed to standard output.
 
 use ottla_client::{ApiError, Error};
-use ottla_command_line::failure::Failure;
-use ottla_command_line::mode::Mode;
-use ottla_command_line::options::Stop;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::mode::Mode;
+use ottla_tool_options::options::Stop;
 
 /// The reason the tool stopped.
 #[derive(Debug)]

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ottla_command_line::connect;
-use ottla_command_line::files;
-use ottla_command_line::options::{Options, Stop, end};
+use ottla_tool_options::connect;
+use ottla_tool_options::files;
+use ottla_tool_options::options::{Options, Stop, end};
 
 use super::declared;
 use super::execute::{Execution, cancel, execute};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, DescribeClusterOptions, PartitionReassignment, TopicRef};
-use ottla_command_line::output;
+use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::plan::{Assignments, Plan, Replica, joined};

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use ottla_client::admin::{Admin, IsolationLevel, OffsetSpec, TopicRef};
 use ottla_client::{ErrorCode, TopicPartition};
-use ottla_command_line::connect;
-use ottla_command_line::failure::Failure;
-use ottla_command_line::options::{Options, Parser, Stop, end};
-use ottla_command_line::output;
+use ottla_tool_options::connect;
+use ottla_tool_options::failure::Failure;
+use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::output;
 use ottla_wire::Uuid;
 use tokio::task::JoinSet;
 

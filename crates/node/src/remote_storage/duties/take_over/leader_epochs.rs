@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_controller::RAISE_EPOCHS_VERSION;
-use ottla_log_store::{LEADER_EPOCH_GAP, LogStore, StoredLeader};
+use ottla_diskless::{LEADER_EPOCH_GAP, LogStore, StoredLeader};
 use ottla_metadata::MetadataImage;
 use ottla_object_store::ObjectStore;
 use ottla_supervision::{Job, JobKind, JobMonitor};
@@ -40,7 +40,7 @@ const LEADER_EPOCHS: JobKind = JobKind {
 #[derive(Debug, thiserror::Error)]
 enum RaiseError {
     #[error(transparent)]
-    Store(#[from] ottla_log_store::Error),
+    Store(#[from] ottla_diskless::Error),
     #[error(
         "object storage is ahead of this cluster's metadata for {partitions} partitions; hint: if the cluster was \
          restored from a backup and no other cluster uses the bucket, delete {folder}"
@@ -161,7 +161,7 @@ impl LeaderEpochs {
             stored.cluster_id == self.cluster_id
                 && stored.id.offset > self.quorum.image().provenance.offset + 1
         };
-        if images.map_err(ottla_log_store::Error::from)?.iter().any(is_ahead) {
+        if images.map_err(ottla_diskless::Error::from)?.iter().any(is_ahead) {
             return Err(RaiseError::ImagesAhead {
                 partitions,
                 folder: self.objects.url("metadata/"),

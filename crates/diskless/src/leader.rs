@@ -1,0 +1,402 @@
+//! A partition leader's side of the protocol: failover, claims and snapshots.
+//!
+//! A failover has four steps:
+//!
+//! 1. Read the latest manifest, and stop if a higher-ranked leader wrote it.
+//! 2. Fence the journal that the manifest claims, so that the previous leader cannot acknowledge
+//!    records through it.
+//! 3. Download the records that the local log is missing from the snapshot and the journal.
+//! 4. Commit the next manifest, which claims this broker's journal.
+//!
+//! The last step succeeds only if the manifest from the first step is still the latest. If the
+//! previous leader or a competing leader has committed a snapshot in the meantime, the failover
+//! starts over, so no acknowledged record is missed. The partition serves requests only after the
+//! commit.
+//!
+//! For every claim, the first journal sequence number is chosen before the log is read. Each record
+//! is therefore in the snapshot, in the claimed part of the journal, or in both.
+use std::sync::Arc;
+
+use ottla_tiered::PartitionId;
+
+use crate::error::{Error, Result};
+use crate::format::FormatError;
+use crate::journal::Journal;
+use crate::keys::PartitionKey;
+use crate::seams::{Journaled, LeaderLog};
+use crate::snapshot::{
+    Claim, Compactions, Manifest, Newest, PieceWriter, Plan, PlanOptions, Rank, Remote,
+};
+use crate::storage::{LogStore, TRIES_MAX, locked};
+
+/// The amount by which leader epochs are raised after a restore. A snapshot at least this far below
+/// its leader's epoch predates the restore and may have different records in the same leader
+/// epochs.
+pub const LEADER_EPOCH_GAP: i32 = 1_000;
+
+/// One leader epoch of a partition that has snapshots enabled.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Leadership {
+    pub partition: PartitionId,
+    pub leader_epoch: i32,
+    /// Offset of the metadata image that grants this leadership. A sweep based on an older image
+    /// keeps the snapshots.
+    pub metadata_offset: i64,
+}
+
+/// Outcome of [`Leader::snapshot`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Snapshotted {
+    /// False when nothing had changed.
+    pub is_written: bool,
+    /// Bytes of the pieces that were uploaded.
+    pub bytes: u64,
+    /// End offset of the snapshot.
+    pub end: i64,
+    /// True if the snapshot relies on remote segments for its oldest records.
+    pub needs_remote_segments: bool,
+}
+
+/// Writes a partition's snapshots. Dropping it removes the partition from the journal, but its
+/// claim remains in the bucket until the next leader commits a manifest.
+pub struct Leader<L: LeaderLog> {
+    journal: Arc<Journal<L>>,
+    store: Arc<LogStore>,
+    log: Arc<L>,
+    leadership: Leadership,
+    key: PartitionKey,
+    rank: Rank,
+    ticket: u64,
+    is_claiming: bool,
+    /// True if the controller has read a claim, so a missing claim is an error.
+    requires_claim: bool,
+    /// This leader's last committed manifest. Cleared when another commit begins.
+    own: Option<Arc<Manifest>>,
+    /// The log's compaction state when the pieces of `own` were last known to match it.
+    compared: Option<Compactions>,
+    must_compare: bool,
+    /// This leader has committed a manifest.
+    has_committed: bool,
+    pieces: PieceWriter,
+    /// Number of the manifest from which the log is being built.
+    building_from: Option<u64>,
+}
+
+impl<L: LeaderLog> std::fmt::Debug for Leader<L> {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter
+            .debug_struct("Leader")
+            .field("leadership", &self.leadership)
+            .finish_non_exhaustive()
+    }
+}
+
+impl<L: LeaderLog> Leader<L> {
+    /// Creates a leader without making any requests. Its first snapshot is always written, even if
+    /// nothing has changed.
+    #[must_use]
+    pub fn new(journal: Arc<Journal<L>>, leadership: Leadership, log: Arc<L>) -> Self {
+        let store = Arc::clone(&journal.store);
+        let key = PartitionKey::of(&leadership.partition);
+        let broker_epoch = journal.id.broker_epoch;
+        Self {
+            rank: Rank { leader_epoch: leadership.leader_epoch, broker_epoch },
+            ticket: store.ticket(),
+            pieces: PieceWriter::new(key, 0),
+            journal,
+            store,
+            log,
+            leadership,
+            key,
+            is_claiming: false,
+            requires_claim: false,
+            own: None,
+            compared: None,
+            must_compare: false,
+            has_committed: false,
+            building_from: None,
+        }
+    }
+
+    /// Includes the partition in this node's next fence, so that its failover does not need a
+    /// separate fence.
+    pub fn expect_take_over(&mut self) {
+        self.store.failover_state.lock().expect(self.key, self.ticket, self.rank);
+    }
+
+    /// Makes [`Leader::take_over`] fail with [`Error::ClaimMissing`] until a claim is found in the
+    /// bucket.
+    pub fn require_claim(&mut self) {
+        self.requires_claim = true;
+    }
+
+    /// Fences the previous leader, recovers the log from object storage, and claims this node's
+    /// journal. The log must not serve requests until this returns. A log with records from a later
+    /// epoch than the snapshot is left unchanged.
+    ///
+    /// # Errors
+    /// After any error except [`Error::Over`] and [`Error::Superseded`], another call resumes the
+    /// failover.
+    pub async fn take_over(&mut self) -> Result<()> {
+        self.is_claiming = true;
+        self.catch_up().await
+    }
+
+    /// Like `take_over`, but does not claim the journal. Used if diskless mode was disabled before
+    /// the failover completed.
+    ///
+    /// # Errors
+    /// The same as for [`Leader::take_over`].
+    pub async fn recover(&mut self) -> Result<()> {
+        self.is_claiming = false;
+        self.journal.leave(self.key, self.ticket);
+        self.catch_up().await
+    }
+
+    async fn catch_up(&mut self) -> Result<()> {
+        self.expect_take_over();
+        self.own = None;
+        self.journal.open().await?;
+        for _ in 0..TRIES_MAX {
+            let newest = self.read_newest(false).await?;
+            let outcome = match self.recover_log(&newest).await {
+                // The commit fails unless it directly follows the manifest that the log was built
+                // from.
+                Ok(()) => self.write_after(&newest, true).await,
+                Err(error) => {
+                    Err(self.store.unless_replaced(self.key, newest.number(), error).await)
+                }
+            };
+            if !matches!(outcome, Err(Error::Contended)) {
+                return outcome
+                    .map(|_| self.store.failover_state.lock().forget(self.key, self.ticket));
+            }
+        }
+        Err(Error::Contended)
+    }
+
+    /// Claims this node's journal for a log that already has every acknowledged record. The caller
+    /// must first stop the high watermark from advancing until [`LeaderLog::journaled`] allows it.
+    ///
+    /// # Errors
+    /// The same as for [`Leader::take_over`].
+    pub async fn claim(&mut self) -> Result<()> {
+        self.is_claiming = true;
+        self.snapshot().await.map(drop)
+    }
+
+    /// Writes a snapshot of the committed records, or of all records if this leader claims the
+    /// journal. Makes no requests if this leader's last snapshot is up to date.
+    ///
+    /// # Errors
+    /// The same as for [`Leader::take_over`].
+    pub async fn snapshot(&mut self) -> Result<Snapshotted> {
+        for _ in 0..TRIES_MAX {
+            let newest = match &self.own {
+                Some(own) => Newest::Whole(Arc::clone(own)),
+                None => self.read_newest(!self.is_claiming).await?,
+            };
+            match self.write_after(&newest, false).await {
+                Err(Error::Contended) => {}
+                outcome => return outcome,
+            }
+        }
+        Err(Error::Contended)
+    }
+
+    async fn read_newest(&mut self, may_replace_damaged: bool) -> Result<Newest> {
+        self.compared = None;
+        let newest = self.store.newest(self.key).await?;
+        match &newest {
+            Newest::Whole(manifest) if manifest.rank > self.rank => {
+                return Err(Error::Superseded { leader_epoch: manifest.rank.leader_epoch });
+            }
+            Newest::Invalid { number, flaw } => {
+                let error = self.store.format_error(&self.key.manifest(*number), flaw.clone());
+                if !may_replace_damaged || matches!(flaw, FormatError::Version(_)) {
+                    return Err(error);
+                }
+                tracing::warn!(partition = %self.leadership.partition, %error, "replacing a damaged snapshot");
+            }
+            Newest::Whole(_) | Newest::None => {}
+        }
+        Ok(newest)
+    }
+
+    async fn recover_log(&mut self, newest: &Newest) -> Result<()> {
+        if self.requires_claim && newest.snapshot().is_none_or(|manifest| manifest.claim.is_none())
+        {
+            return Err(Error::ClaimMissing {
+                url: self.store.parts.store.url(&self.key.manifests()),
+            });
+        }
+        if matches!(newest, Newest::None) {
+            self.store.check_never_written(self.key).await?;
+        }
+        if let Some(manifest) = newest.snapshot() {
+            let tail = self.store.fenced_tail(self.key, self.ticket, manifest).await?;
+            let log = self.log.as_ref();
+            let building_from = &mut self.building_from;
+            self.store.build(self.key, manifest, tail, log, building_from).await?;
+        }
+        locked(self.log.as_ref(), |log| {
+            // Without a claim, the local disk is the source of truth again, so the records must be
+            // durable there.
+            if !self.is_claiming {
+                log.flush(self.store.now_ms())?;
+            }
+            Ok(log.assign_epoch_start(self.rank.leader_epoch)?)
+        })
+    }
+
+    /// Writes the manifest after `newest`, and its pieces.
+    async fn write_after(&mut self, newest: &Newest, is_take_over: bool) -> Result<Snapshotted> {
+        if self.is_claiming && self.own.is_none() {
+            // A failover only appends to the local log, so a power failure must leave a prefix of
+            // it.
+            locked(self.log.as_ref(), |log| Ok(log.make_whole()?))?;
+        }
+        // Choose the sequence number before planning, so that every record not in the plan goes
+        // into that object or a later one.
+        let seat = if self.is_claiming {
+            Some(self.journal.seat(self.key, self.ticket, self.rank, &self.log).await?)
+        } else {
+            None
+        };
+        let previous = newest.snapshot().map(Arc::as_ref);
+        let is_urgent = is_take_over || seat.is_some_and(|seat| seat.is_waiting);
+        let plan = self.plan(previous, is_urgent, is_take_over)?;
+        let mut manifest = self.manifest_of(&plan, newest.number() + 1);
+        if manifest.number == 1 && !plan.rest.is_done() {
+            // Commit a placeholder first, because a sweep treats pieces without a manifest as the
+            // remains of a deleted topic.
+            self.store.commit(self.key, &manifest.blank(1)).await?;
+            manifest.number = 2;
+        }
+        let compared = plan.is_exact.then(|| plan.compactions.clone());
+        let bytes = self.fill(&mut manifest, plan, previous).await?;
+        let Manifest { log_start, end, .. } = manifest;
+        let needs_remote_segments = manifest.remote.is_some();
+        let is_needed = seat.is_some_and(|seat| seat.is_waiting || seat.pins_objects);
+        if !is_needed && self.own.as_ref().is_some_and(|own| is_same_log(own, &manifest)) {
+            self.compared = compared.or(self.compared.take());
+            return Ok(Snapshotted { is_written: false, bytes, end, needs_remote_segments });
+        }
+        let journal = self.journal.id;
+        manifest.claim =
+            seat.map(|seat| Claim { journal, first: seat.first, moved: Vec::new(), log_start });
+        // A follower may truncate its log, so the bytes are valid only if this broker is still the
+        // leader.
+        locked(self.log.as_ref(), |_| Ok(()))?;
+        self.own = None;
+        self.store.commit(self.key, &manifest).await?;
+        let manifest = Arc::new(manifest);
+        self.own = Some(Arc::clone(&manifest));
+        self.compared = compared;
+        self.must_compare = false;
+        self.has_committed = true;
+        if let Some(seat) = seat {
+            self.journal.cover(self.key, self.ticket, seat.first, Journaled { end, log_start })?;
+        }
+        self.store.delete_replaced(self.key, previous, &manifest).await;
+        Ok(Snapshotted { is_written: true, bytes, end, needs_remote_segments })
+    }
+
+    fn plan(
+        &self,
+        previous: Option<&Manifest>,
+        is_urgent: bool,
+        is_take_over: bool,
+    ) -> Result<Plan> {
+        // A log that lost its tail in a crash, or was restored from a backup, may now have
+        // different records in the same leader epoch. After a restore, the broker epoch can repeat
+        // too.
+        let is_restarted = !self.has_committed
+            && previous.is_some_and(|it| it.rank.leader_epoch == self.rank.leader_epoch);
+        let is_restored = previous.is_some_and(|previous| {
+            self.rank.leader_epoch.saturating_sub(previous.rank.leader_epoch) >= LEADER_EPOCH_GAP
+        });
+        let options = PlanOptions {
+            previous,
+            is_own: self.own.is_some(),
+            leader_epoch: self.rank.leader_epoch,
+            reaches_log_end: self.is_claiming || is_take_over,
+            compared: self.compared.as_ref(),
+            must_compare: self.must_compare || ((is_restarted || is_restored) && !is_take_over),
+            is_urgent,
+            piece_bytes: self.store.object_bytes,
+        };
+        let plan = locked(self.log.as_ref(), |log| Plan::of(log, &options))?;
+        if let Some(previous) = previous.filter(|_| plan.drops_records) {
+            tracing::warn!(
+                partition = %self.leadership.partition, snapshot_end = previous.end, end = plan.end,
+                "the log is missing records from its last snapshot, for example after an \
+                 unclean election or a lost disk: the next snapshot will drop them"
+            );
+        }
+        Ok(plan)
+    }
+
+    fn manifest_of(&self, plan: &Plan, number: u64) -> Manifest {
+        Manifest {
+            number,
+            cluster_id: self.store.parts.cluster_id.clone(),
+            metadata_offset: self.leadership.metadata_offset,
+            time_ms: self.store.now_ms(),
+            rank: self.rank,
+            has_log: true,
+            log_start: plan.log_start,
+            start: plan.start,
+            end: plan.end,
+            epochs: plan.epochs.clone(),
+            ..Manifest::default()
+        }
+    }
+
+    /// Uploads the pieces and fills in the manifest's pieces and producer state. Returns the number
+    /// of bytes uploaded.
+    async fn fill(
+        &mut self,
+        manifest: &mut Manifest,
+        plan: Plan,
+        previous: Option<&Manifest>,
+    ) -> Result<u64> {
+        let store = self.store.as_ref();
+        let now_ms = manifest.time_ms;
+        let Plan { producers, remote_producers, kept, rest, is_exact, .. } = plan;
+        self.pieces.set_manifest_number(manifest.number);
+        let bytes_before = self.pieces.bytes;
+        let kept_count = kept.len();
+        if let Some(producers) = remote_producers {
+            let partition = &self.leadership.partition;
+            let offsets = manifest.log_start..manifest.start;
+            let segments =
+                store.segment_list(partition, offsets, previous, &mut self.pieces).await?;
+            let producers = store.blocking(move || Ok(producers.read(now_ms)?)).await?;
+            manifest.remote = Some(Remote { producers, segments });
+        }
+        manifest.pieces = self.pieces.write_all(store, kept, rest).await?;
+        if !is_exact && manifest.pieces[kept_count..].iter().any(|piece| piece.has_gaps()) {
+            self.must_compare = true;
+            return Err(Error::Contended);
+        }
+        manifest.producers = store.blocking(move || Ok(producers.read(now_ms)?)).await?;
+        Ok(self.pieces.bytes - bytes_before)
+    }
+}
+
+impl<L: LeaderLog> Drop for Leader<L> {
+    fn drop(&mut self) {
+        self.store.failover_state.lock().forget(self.key, self.ticket);
+        self.journal.leave(self.key, self.ticket);
+    }
+}
+
+/// Returns true if two manifests describe the same records.
+fn is_same_log(one: &Manifest, other: &Manifest) -> bool {
+    let segments = |manifest: &Manifest| manifest.remote.as_ref().map(|remote| remote.segments.id);
+    (one.log_start, one.start, one.end) == (other.log_start, other.start, other.end)
+        && one.pieces == other.pieces
+        && segments(one) == segments(other)
+}

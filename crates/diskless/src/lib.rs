@@ -1,0 +1,54 @@
+//! Snapshots and journals of logs in object storage (ADR 10).
+//!
+//! A *snapshot* is a numbered *manifest* together with the *pieces* it lists, which are objects
+//! that contain record batches. A *journal* is a sequence of objects to which one broker uploads
+//! the new records of all the diskless partitions it leads. A manifest can *claim* a journal, which
+//! promises that every record its leader acknowledges is in the snapshot or in that journal. Both
+//! restore and failover rebuild a log from the latest snapshot and then from the claimed journal.
+//!
+//! Safety depends on conditional writes rather than on a coordinator. Only one leader can commit
+//! the next manifest, and a new leader stops the previous leader by writing a *fence* into its
+//! journal. Objects are deleted only after the manifest that replaces them has been committed.
+//!
+//! This crate starts no background tasks, and its only timers belong to requests. Every future can
+//! be dropped at any point, which is equivalent to a crash.
+//!
+//! # Layout
+//! - `storage`: shared state, and requests with timeouts
+//! - `seams`: traits that the node implements
+//! - `hedging`: duplicate attempts for slow requests
+//! - `keys`: object keys
+//! - `format`: framing of manifests and indexes
+//! - `batches`: reads a local log
+//! - `leader`: failover, claims and snapshots for one partition
+//! - `snapshot`: manifests and pieces
+//! - `journal`: uploads, fencing and trimming
+//! - `lineage`: compares a local log with a stored log
+//! - `rebuild`: downloads missing records
+//! - `sweep`: garbage collection
+mod batches;
+mod error;
+mod format;
+#[doc(hidden)]
+pub mod fuzzing;
+mod hedging;
+mod journal;
+mod keys;
+mod leader;
+mod lineage;
+mod rebuild;
+mod seams;
+mod snapshot;
+mod storage;
+mod sweep;
+
+pub use error::{Error, Result};
+pub use journal::{Journal, Uploaded};
+pub use keys::JournalId;
+pub use leader::{LEADER_EPOCH_GAP, Leader, Leadership, Snapshotted};
+pub use ottla_tiered::{LockedLog, PartitionId};
+pub use rebuild::Stored;
+pub use seams::{ClusterView, Journaled, LeaderLog};
+pub use snapshot::StoredLeader;
+pub use storage::{LogStore, Parts};
+pub use sweep::{SWEEP_GRACE, Swept};

@@ -1,0 +1,281 @@
+//! Rebuilds a log from a snapshot and its journal.
+//!
+//! After every step, the local log is a prefix of the stored log, so a crash at any point is
+//! harmless.
+use std::ops::Range;
+use std::pin::pin;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use ottla_log::{Log, RemotePart};
+use ottla_tiered::{LockedLog, PartitionId};
+use ottla_wire::records::crc32c;
+use parking_lot::Mutex;
+use tokio::sync::SemaphorePermit;
+
+use crate::batches::from_offset;
+use crate::error::{Error, Result};
+use crate::keys::PartitionKey;
+use crate::lineage::{Lineage, Local, Repair};
+use crate::snapshot::{Manifest, Piece};
+use crate::storage::{LogStore, REQUESTS_MAX, TRIES_MAX, locked};
+
+/// The state of a partition in object storage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Stored {
+    pub cluster_id: String,
+    /// Epoch of the leader that wrote the latest snapshot. A leader with a lower epoch cannot
+    /// write.
+    pub leader_epoch: i32,
+    /// Time of the last change, according to that leader's clock.
+    pub as_of_ms: i64,
+    pub log_start: i64,
+    pub log_end: i64,
+    /// True when the snapshot claims a journal.
+    pub is_claimed: bool,
+}
+
+/// The location of batches within an object.
+#[derive(Clone, Debug)]
+pub(crate) struct Source {
+    pub(crate) key: String,
+    pub(crate) position: u64,
+    pub(crate) bytes: usize,
+    pub(crate) crc: u32,
+    pub(crate) offsets: Range<i64>,
+    /// The batches, if they were read along with the object's index.
+    pub(crate) cached: Option<Bytes>,
+}
+
+/// The part of a log that follows its snapshot.
+#[derive(Debug, Default)]
+pub(crate) struct Tail {
+    /// The sources in offset order. They may overlap each other and the snapshot.
+    pub(crate) sources: Vec<Source>,
+    pub(crate) log_start: i64,
+    pub(crate) time_ms: i64,
+}
+
+struct Offline<'a>(Mutex<&'a mut Log>);
+
+impl LockedLog for Offline<'_> {
+    fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        Some(work(&mut self.0.lock()))
+    }
+}
+
+impl LogStore {
+    /// Returns the leader epoch of the latest snapshot, or `None` unless that snapshot claims a
+    /// journal.
+    ///
+    /// # Errors
+    /// Fails if an object storage request fails or the manifest is corrupt.
+    pub async fn claimed_epoch(&self, partition: &PartitionId) -> Result<Option<i32>> {
+        let stored = self.describe(partition).await?;
+        Ok(stored.filter(|stored| stored.is_claimed).map(|stored| stored.leader_epoch))
+    }
+
+    /// Describes the latest snapshot, excluding its journal. Returns `None` if there is no
+    /// snapshot.
+    ///
+    /// # Errors
+    /// The same as for [`LogStore::claimed_epoch`].
+    pub async fn describe(&self, partition: &PartitionId) -> Result<Option<Stored>> {
+        let manifest = self.newest_snapshot(PartitionKey::of(partition)).await?;
+        Ok(manifest.map(|manifest| Tail::default().after(&manifest)))
+    }
+
+    /// Fills a new log from the latest snapshot and its journal, and marks all records as
+    /// committed. This only reads from the bucket, so a running leader is not fenced. Returns
+    /// `None`, leaving the log unchanged, if there is no snapshot.
+    ///
+    /// # Errors
+    /// Fails on object storage errors, log errors and corrupt objects. The call can be retried with
+    /// the same log.
+    pub async fn rebuild(&self, partition: &PartitionId, log: &mut Log) -> Result<Option<Stored>> {
+        let key = PartitionKey::of(partition);
+        let log = Offline(Mutex::new(log));
+        for _ in 0..TRIES_MAX {
+            let Some(manifest) = self.newest_snapshot(key).await? else { return Ok(None) };
+            let built = async {
+                let tail = self.listed_tail(key, &manifest).await?;
+                let stored = tail.after(&manifest);
+                self.build(key, &manifest, tail, &log, &mut None).await?;
+                locked(&log, |log| Ok(log.update_high_watermark(stored.log_end)?))?;
+                Ok(stored)
+            };
+            match built.await {
+                Ok(stored) => return Ok(Some(stored)),
+                Err(error) => match self.unless_replaced(key, manifest.number, error).await {
+                    Error::Contended => {}
+                    error => return Err(error),
+                },
+            }
+        }
+        Err(Error::Contended)
+    }
+
+    /// Converts a missing-object error to [`Error::Contended`] if there is a newer manifest, which
+    /// may have made that object obsolete.
+    pub(crate) async fn unless_replaced(
+        &self,
+        key: PartitionKey,
+        number: u64,
+        error: Error,
+    ) -> Error {
+        if !matches!(error, Error::Unreadable { .. }) {
+            return error;
+        }
+        match self.newest_number(key).await {
+            Ok(newest) if newest == number => error,
+            Ok(_) => Error::Contended,
+            Err(error) => error,
+        }
+    }
+
+    /// Downloads the records that a log is missing. `building_from` remembers the manifest number
+    /// for the next attempt.
+    pub(crate) async fn build(
+        &self,
+        key: PartitionKey,
+        manifest: &Manifest,
+        tail: Tail,
+        log: &impl LockedLog,
+        building_from: &mut Option<u64>,
+    ) -> Result<()> {
+        let stored = tail.after(manifest);
+        let now_ms = self.now_ms();
+        let is_resumed = *building_from == Some(manifest.number);
+        let local = Local { stored_end: stored.log_end, is_resumed };
+        if !locked(log, |log| prepare(log, manifest, local, now_ms))? {
+            return Ok(());
+        }
+        *building_from = Some(manifest.number);
+        let pieces = manifest.pieces.iter().filter(|piece| piece.bytes > 0);
+        self.append_all(pieces.map(|piece| Source::piece(key, piece)).collect(), log, true).await?;
+        let epochs = Lineage::with_journal(manifest).epochs;
+        locked(log, |log| {
+            Ok(log.adopt_history(manifest.end, &epochs, &manifest.producers, now_ms)?)
+        })?;
+        self.append_all(tail.sources, log, false).await?;
+        locked(log, |log| {
+            let log_start = stored.log_start.min(log.log_end_offset());
+            log.update_high_watermark(log.high_watermark().max(log_start))?;
+            Ok(log.increment_log_start_offset(log_start).map(drop)?)
+        })
+    }
+
+    async fn append_all(
+        &self,
+        mut sources: Vec<Source>,
+        log: &impl LockedLog,
+        allows_gaps: bool,
+    ) -> Result<()> {
+        let end = locked(log, |log| Ok(log.log_end_offset()))?;
+        sources.retain(|source| source.offsets.end > end);
+        let downloads = stream::iter(sources).map(|source| self.download_within_memory(source));
+        let mut downloads = pin!(downloads.buffered(REQUESTS_MAX));
+        while let Some((source, bytes, _memory)) = downloads.try_next().await? {
+            locked(log, |log| {
+                let end = log.log_end_offset();
+                if source.offsets.start > end && !allows_gaps {
+                    return Err(self.gap_before(&source, end));
+                }
+                let lacking = from_offset(&bytes, end);
+                if !lacking.is_empty() {
+                    // Drop the new leader's epoch, which was already announced at the log end
+                    // offset. Otherwise, appending more records of the previous epoch would also
+                    // remove that epoch's start offset.
+                    log.truncate_to(end, self.now_ms())?;
+                    log.append_as_follower(lacking, i32::MAX, self.now_ms())?;
+                }
+                if log.needs_flush_before_roll() {
+                    log.flush(self.now_ms())?;
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn gap_before(&self, source: &Source, end: i64) -> Error {
+        let last = source.offsets.start - 1;
+        let detail =
+            format!("the preceding object, with offsets {end} to {last}, is lost or damaged");
+        self.unreadable(&source.key, detail)
+    }
+
+    async fn download_within_memory(
+        &self,
+        source: Source,
+    ) -> Result<(Source, Bytes, SemaphorePermit<'_>)> {
+        let memory = self.reserve(source.bytes).await?;
+        let bytes = self.download(&source).await?;
+        Ok((source, bytes, memory))
+    }
+
+    /// Downloads a non-empty source and verifies its checksum.
+    pub(crate) async fn download(&self, source: &Source) -> Result<Bytes> {
+        let range = source.position..source.position + source.bytes as u64;
+        let is_whole = |bytes: &Bytes| bytes.len() == source.bytes && crc32c(bytes) == source.crc;
+        if let Some(cached) = source.cached.clone().filter(is_whole) {
+            return Ok(cached);
+        }
+        match self.get_range(&source.key, range).await? {
+            Some(bytes) if is_whole(&bytes) => Ok(bytes),
+            Some(_) => Err(self.unreadable(&source.key, "its checksum does not match")),
+            None => Err(self.unreadable(&source.key, "it does not exist")),
+        }
+    }
+}
+
+impl Source {
+    pub(crate) fn piece(partition: PartitionKey, piece: &Piece) -> Self {
+        let Piece { id, bytes, crc, .. } = *piece;
+        let key = partition.piece(id);
+        let offsets = piece.offsets.clone();
+        Self { key, position: 0, bytes, crc, offsets, cached: None }
+    }
+}
+
+impl Tail {
+    /// Describes the log that consists of a snapshot followed by this tail.
+    pub(crate) fn after(&self, manifest: &Manifest) -> Stored {
+        let ends = self.sources.iter().map(|source| source.offsets.end);
+        Stored {
+            cluster_id: manifest.cluster_id.clone(),
+            leader_epoch: manifest.rank.leader_epoch,
+            as_of_ms: manifest.time_ms.max(self.time_ms),
+            log_start: manifest.log_start.max(self.log_start),
+            log_end: ends.fold(manifest.end, i64::max),
+            is_claimed: manifest.claim.is_some(),
+        }
+    }
+}
+
+/// Truncates the local records that diverge from the stored log or cannot be kept. Returns false if
+/// the log must be left unchanged.
+fn prepare(log: &mut Log, manifest: &Manifest, local: Local, now_ms: i64) -> Result<bool> {
+    let lineage = Lineage::of(log);
+    match lineage.repair(manifest, local) {
+        Repair::Leave => return Ok(false),
+        Repair::KeepUpTo(offset) if offset == lineage.end => {}
+        // The cleaner may have worked with any record below the high watermark.
+        Repair::KeepUpTo(offset) if offset >= log.high_watermark() => {
+            log.truncate_to(offset, now_ms)?;
+        }
+        Repair::KeepUpTo(_) | Repair::StartOver => {
+            let producers = manifest.remote.as_ref().map(|remote| remote.producers.clone());
+            let part = RemotePart {
+                log_start: manifest.log_start,
+                local_start: manifest.start,
+                leader_epochs: manifest.epochs.clone(),
+                producer_snapshot: producers.unwrap_or_default(),
+            };
+            log.start_after_remote(&part, now_ms)?;
+        }
+    }
+    log.make_whole()?;
+    Ok(true)
+}

@@ -1,0 +1,51 @@
+//! Traits that the node implements.
+use ottla_tiered::LockedLog;
+use ottla_wire::Uuid;
+
+/// The part of a log that is in object storage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Journaled {
+    /// Every future leader will have the records below this offset.
+    pub end: i64,
+    /// No future leader will have the records below this offset.
+    pub log_start: i64,
+}
+
+impl Journaled {
+    pub(crate) const NOTHING: Self = Self { end: -1, log_start: -1 };
+
+    pub(crate) fn with(self, other: Self) -> Self {
+        Self { end: self.end.max(other.end), log_start: self.log_start.max(other.log_start) }
+    }
+
+    pub(crate) fn covers(self, other: Self) -> bool {
+        self.with(other) == self
+    }
+}
+
+/// A leader's log. While [`LockedLog::with_log`] succeeds, only a failover may truncate it. No lock
+/// is held when these methods are called.
+pub trait LeaderLog: LockedLog + 'static {
+    /// Reports an upload, after which the high watermark may advance to its end offset. Calls may
+    /// arrive out of order.
+    fn journaled(&self, stored: Journaled);
+
+    /// Reports that a newer leader has fenced the partition. No more records will be uploaded.
+    fn fenced(&self);
+
+    /// Requests a prompt call to [`crate::Leader::snapshot`]. Acknowledgments may be waiting for
+    /// it.
+    fn wants_snapshot(&self);
+}
+
+/// One image of the cluster's metadata.
+pub trait ClusterView: Sync {
+    /// Returns the offset of the image in the metadata log.
+    fn metadata_offset(&self) -> i64;
+
+    /// Returns whether a topic has snapshots enabled, or `None` if the topic does not exist.
+    fn wants_snapshots(&self, topic_id: Uuid) -> Option<bool>;
+
+    /// Returns a broker's epoch, or `None` if it is not registered.
+    fn broker_epoch(&self, node_id: i32) -> Option<i64>;
+}

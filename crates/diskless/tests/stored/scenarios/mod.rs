@@ -1,0 +1,77 @@
+//! Tests of individual rules, without random faults.
+//!
+//! # Layout
+//! - `formats`: the encoding of version 1
+//! - `snapshots`: pieces and the manifest chain
+//! - `take_over`: fencing and corruption
+//! - `journal`: uploads
+//! - `sweep`: garbage collection
+mod formats;
+mod journal;
+mod snapshots;
+mod sweep;
+mod take_over;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_diskless::{JournalId, Leader};
+use ottla_log::Log;
+use ottla_object_store::ObjectStore;
+
+use crate::node::{Handle, Node, World, partition};
+
+/// A producer without transactions.
+const PRODUCER: i64 = 1;
+
+/// A broker on an empty disk, whose epoch is its id.
+fn broker(world: &World, node_id: i32) -> Node {
+    Node::new(world, JournalId { node_id, broker_epoch: node_id.into() })
+}
+
+/// Creates a leader that is not diskless.
+fn lead(node: &Node, epoch: i32) -> Leader<Handle> {
+    let (leader, handle) = node.lead(0, epoch, 10, false);
+    handle.serve();
+    leader
+}
+
+/// A diskless leader whose log was checked against the history.
+async fn take_over(node: &Node, index: usize, epoch: i32) -> (Leader<Handle>, Arc<Handle>) {
+    let (mut leader, handle) = node.lead(index, epoch, 10, true);
+    leader.take_over().await.unwrap();
+    handle.serve();
+    (leader, handle)
+}
+
+/// Appends batches of one record with this key.
+fn produce(node: &Node, index: usize, key: u8, count: u64) {
+    (0..count).for_each(|value| node.produce(index, PRODUCER, &[(key, Some(value))]));
+    node.commit(index);
+}
+
+/// Appends one record, and writes one object of the journal.
+async fn journal_one(node: &Node, index: usize) {
+    produce(node, index, 0, 1);
+    node.journal.upload().await.unwrap();
+}
+
+fn acknowledged(world: &World, index: usize) -> i64 {
+    world.histories[index].lock().end()
+}
+
+/// Rebuilds the log from object storage and checks it against the history.
+async fn rebuilt(world: &World, index: usize) -> Log {
+    let mut log = world.new_log(index);
+    world.log_store().rebuild(&partition(index), &mut log).await.unwrap().unwrap();
+    world.histories[index].lock().check(&log).unwrap();
+    log
+}
+
+/// Flips a bit at byte `position` of an object. A negative position counts from the end.
+async fn damage(world: &World, key: &str, position: isize) {
+    let mut bytes = world.store.get(key).await.unwrap().to_vec();
+    let position = position.rem_euclid(bytes.len() as isize) as usize;
+    bytes[position] ^= 1;
+    world.store.put(key, Bytes::from(bytes)).await.unwrap();
+}

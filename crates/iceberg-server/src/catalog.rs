@@ -1,0 +1,49 @@
+//! The writer's interface to a catalog, which tracks the current version of each table and updates
+//! it by compare-and-set.
+//!
+//! # Layout
+//! - `bucket`: the built-in catalog, which keeps its state in object storage
+//! - `foreign`: a client for an external REST catalog
+
+mod bucket;
+mod foreign;
+
+use async_trait::async_trait;
+use ottla_iceberg::{Commit, Mode, TableMetadata};
+use ottla_world::{Clock as _, OsRandom, Random as _, SystemClock};
+
+pub(crate) use self::bucket::BucketCatalog;
+pub(crate) use self::foreign::ForeignCatalog;
+use crate::error::Error;
+
+/// The namespace that contains the topics' tables.
+pub(crate) const NAMESPACE: &str = "topics";
+
+/// One version of a table.
+#[derive(Clone, Debug)]
+pub(crate) struct Version {
+    /// Location of its metadata file.
+    pub location: String,
+    pub table: TableMetadata,
+}
+
+#[async_trait]
+pub(crate) trait Catalog: Send + Sync {
+    /// Returns the current version of a table, creating the table if it does not exist.
+    async fn open(&self, name: &str, mode: Mode) -> Result<Version, Error>;
+
+    /// Applies a commit to `base` and returns the new version. After an error, the commit may have
+    /// been applied or may still be applied later.
+    async fn commit(&self, name: &str, base: &Version, commit: &Commit) -> Result<Version, Error>;
+}
+
+pub(crate) fn now_ms() -> i64 {
+    SystemClock::default().now_ms()
+}
+
+/// Returns a cryptographically random number.
+pub(crate) fn random() -> u128 {
+    let mut bytes = [0; 16];
+    OsRandom.fill(&mut bytes);
+    u128::from_le_bytes(bytes)
+}

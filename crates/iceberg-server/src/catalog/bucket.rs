@@ -1,0 +1,148 @@
+//! The built-in catalog. All of its state is in object storage, so tables outlive the cluster.
+//!
+//! A table's versions are `metadata/v1.metadata.json`, `v2` and so on, and the highest number is
+//! current. A commit creates the next version with a conditional put, so only one of several
+//! writers that start from the same version succeeds.
+//!
+//! The conditional put is not sufficient by itself. Old versions are deleted, so a very stale
+//! writer can also find its next number free. A commit therefore succeeds only if a subsequent
+//! listing shows that its number is the highest. The file of a stale writer is harmless, because it
+//! never becomes the highest version.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use ottla_iceberg::{Commit, Mode, TableMetadata};
+use ottla_object_store::{ObjectStore, StoreError, list_all};
+
+use super::{Catalog, NAMESPACE, Version, now_ms, random};
+use crate::error::Error;
+use crate::files::{ROOT, TableFolder};
+
+pub(crate) struct BucketCatalog {
+    store: Arc<dyn ObjectStore>,
+}
+
+impl BucketCatalog {
+    pub fn new(store: Arc<dyn ObjectStore>) -> Self {
+        Self { store }
+    }
+
+    /// Returns the names of all tables.
+    pub async fn names(&self) -> Result<Vec<String>, StoreError> {
+        let prefix = folder("");
+        let mut names = Vec::new();
+        let mut after = None;
+        while let Some(first) = self.store.list(&prefix, after.as_deref()).await?.first() {
+            let rest = first.key.strip_prefix(&prefix).and_then(|rest| rest.split_once('/'));
+            // `0` sorts right after `/`, so the next listing starts after this table's files.
+            after = Some(rest.map_or_else(|| first.key.clone(), |(name, _)| folder(name) + "0"));
+            names.extend(rest.map(|(name, _)| name.to_owned()));
+        }
+        names.sort();
+        Ok(names)
+    }
+
+    /// Returns the current version of a table, or `None` if the table does not exist.
+    pub async fn load(&self, name: &str) -> Result<Option<Version>, Error> {
+        let Some(number) = self.newest(name).await? else { return Ok(None) };
+        let key = key(name, number);
+        let location = self.store.url(&key);
+        let table = TableMetadata::parse(&location, &self.store.get(&key).await?)?;
+        Ok(Some(Version { location, table }))
+    }
+
+    async fn newest(&self, name: &str) -> Result<Option<u64>, StoreError> {
+        let files = list_all(&*self.store, &format!("{}/metadata/v", folder(name))).await?;
+        Ok(files.iter().filter_map(|file| number_of(&file.key)).max())
+    }
+
+    async fn create(&self, name: &str, mode: Mode) -> Result<Version, Error> {
+        // The hint is written after a version, so a hint without versions means that metadata was
+        // lost. A new table would then delete the old data files as orphans.
+        match self.store.size(&hint_key(name)).await {
+            Err(StoreError::NotFound { .. }) => {}
+            Err(error) => return Err(error.into()),
+            // Another writer may have created the table just now.
+            Ok(_) => return self.load(name).await?.ok_or_else(|| self.lost_metadata(name)),
+        }
+        let table = TableMetadata::new(&self.store.url(&folder(name)), mode, random(), now_ms());
+        match self.store.put_if_absent(&key(name, 1), table.to_bytes().into()).await {
+            Ok(()) => tracing::info!(topic = name, at = table.location, "created an Iceberg table"),
+            Err(StoreError::AlreadyExists { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+        self.load(name).await?.ok_or(Error::Outdated("the new table is not listed in the bucket"))
+    }
+
+    fn lost_metadata(&self, name: &str) -> Error {
+        Error::Catalog(format!(
+            "the table at {} has lost its metadata files; hint: put them back, or delete the \
+             whole directory to write the table from scratch",
+            self.store.url(&folder(name))
+        ))
+    }
+}
+
+#[async_trait]
+impl Catalog for BucketCatalog {
+    async fn open(&self, name: &str, mode: Mode) -> Result<Version, Error> {
+        let version = match self.load(name).await? {
+            Some(version) => version,
+            None => self.create(name, mode).await?,
+        };
+        // The previous writer may have crashed between its commit and the update of the hint.
+        let key = hint_key(name);
+        let number = Bytes::from(version.number().to_string());
+        if self.store.get(&key).await.as_ref() != Ok(&number) {
+            self.store.put(&key, number).await?;
+        }
+        Ok(version)
+    }
+
+    async fn commit(&self, name: &str, base: &Version, commit: &Commit) -> Result<Version, Error> {
+        let applied = base
+            .table
+            .apply(commit, &base.location, now_ms())
+            .map_err(|refusal| Error::Catalog(refusal.to_string()))?;
+        // Do not resurrect a table whose directory was deleted, because its files are gone.
+        self.store.size(&key(name, base.number())).await?;
+        let number = base.number().saturating_add(1);
+        let key = key(name, number);
+        self.store.put_if_absent(&key, applied.table.to_bytes().into()).await?;
+        if self.newest(name).await? != Some(number) {
+            return Err(Error::Catalog("another writer has committed a later version".to_owned()));
+        }
+        self.store.put(&hint_key(name), number.to_string().into()).await?;
+        let files = TableFolder::new(Arc::clone(&self.store), &applied.table.location)?;
+        if let Err(error) = files.delete(&applied.unused).await {
+            tracing::debug!(%error, "cannot delete an old table version; leaving it to orphan file cleanup");
+        }
+        Ok(Version { location: self.store.url(&key), table: applied.table })
+    }
+}
+
+impl Version {
+    fn number(&self) -> u64 {
+        number_of(&self.location).expect("the versions of this catalog have numbers")
+    }
+}
+
+fn folder(name: &str) -> String {
+    format!("{ROOT}{NAMESPACE}/{name}")
+}
+
+fn key(name: &str, number: u64) -> String {
+    format!("{}/metadata/v{number}.metadata.json", folder(name))
+}
+
+/// Returns the key of the file that holds the current version number, for readers without a
+/// catalog.
+fn hint_key(name: &str) -> String {
+    format!("{}/metadata/version-hint.text", folder(name))
+}
+
+fn number_of(key: &str) -> Option<u64> {
+    key.strip_suffix(".metadata.json")?.rsplit_once("/v")?.1.parse().ok()
+}

@@ -1,0 +1,126 @@
+//! Requests that check whether a partition's log still continues from the end of its table.
+
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::wire::messages::fetch_request::{FetchPartition, FetchTopic};
+use ottla_client::wire::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use ottla_client::wire::messages::{FetchRequest, OffsetForLeaderEpochRequest};
+use ottla_client::wire::records::BatchViews;
+use ottla_client::{Admin, Cluster, Error, ErrorCode, Target, TopicPartition};
+use ottla_iceberg::LastRecord;
+
+/// Fetch size of a scan for removed records.
+const SCAN_BYTES: i32 = 1 << 20;
+
+/// Finds the offset at which a log may diverge from its table, using the leader epoch of the
+/// table's last record (KIP-320). Returns `None` if that record was not truncated.
+///
+/// `is_lost` is true if the log is already known to lack the record. Leader epochs may not reveal
+/// this, because a node restored from a copy of its data directory reuses them. In that case, the
+/// first record with a later timestamp than the lost record is used.
+pub(super) async fn find_truncation(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    last: LastRecord,
+    is_lost: bool,
+) -> Result<Option<i64>, Error> {
+    let is_lost = match epoch_end(cluster, partition, last.leader_epoch).await? {
+        // The log has no records from that epoch.
+        Some((epoch, end)) if epoch < last.leader_epoch => {
+            return Ok(Some(end.min(last.epoch_start)));
+        }
+        Some((_, end)) if end <= last.offset => return Ok(Some(end)),
+        Some(_) => is_lost,
+        None => is_lost || last.leader_epoch >= 0,
+    };
+    if !is_lost {
+        return Ok(None);
+    }
+    let newer = OffsetSpec::Timestamp(last.timestamp_ms.saturating_add(1).max(0));
+    let admin = Admin::new(cluster.clone());
+    let found =
+        admin.list_offsets(&[(partition.clone(), newer)], IsolationLevel::default()).await?;
+    let found = found.into_iter().next().map(|(_, found)| found).transpose()?;
+    let offset = found.map(|found| found.offset).filter(|offset| *offset >= 0);
+    Ok(Some(offset.unwrap_or(last.offset).max(last.epoch_start).min(last.offset)))
+}
+
+/// Returns the log's latest epoch up to `leader_epoch`, and its end offset. Returns `None` if the
+/// log has neither that epoch nor a later epoch.
+async fn epoch_end(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    leader_epoch: i32,
+) -> Result<Option<(i32, i64)>, Error> {
+    let query = OffsetForLeaderPartition {
+        partition: partition.partition,
+        current_leader_epoch: -1,
+        leader_epoch,
+        ..OffsetForLeaderPartition::default()
+    };
+    let topic = OffsetForLeaderTopic {
+        topic: partition.topic.to_string(),
+        partitions: vec![query],
+        ..OffsetForLeaderTopic::default()
+    };
+    let request = OffsetForLeaderEpochRequest {
+        replica_id: -1,
+        topics: vec![topic],
+        ..OffsetForLeaderEpochRequest::default()
+    };
+    let response = cluster.send(&Target::Leader(partition.clone()), &request).await?;
+    let Some(end) = response.topics.into_iter().flat_map(|topic| topic.partitions).next() else {
+        return Err(ErrorCode::UnknownTopicOrPartition.into());
+    };
+    let code = ErrorCode::from_code(end.error_code);
+    if code.is_error() {
+        return Err(code.into());
+    }
+    Ok((end.end_offset >= 0).then_some((end.leader_epoch, end.end_offset)))
+}
+
+/// The result of [`scan`].
+pub(super) struct Scanned {
+    /// The log has every offset from the start of the scan to this one.
+    pub complete_until: i64,
+    /// True if compaction has removed records at `complete_until`.
+    pub ends_at_removal: bool,
+}
+
+/// Scans the batch headers starting at `offset`. A consumer cannot distinguish compacted records
+/// from transaction markers and aborted records, but markers and aborted records still have their
+/// batches in the log.
+pub(super) async fn scan(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    offset: i64,
+) -> Result<Scanned, Error> {
+    let wanted = FetchPartition {
+        partition: partition.partition,
+        fetch_offset: offset,
+        partition_max_bytes: SCAN_BYTES,
+        ..FetchPartition::default()
+    };
+    let topic = FetchTopic {
+        topic: partition.topic.to_string(),
+        partitions: vec![wanted],
+        ..FetchTopic::default()
+    };
+    let request =
+        FetchRequest { max_bytes: SCAN_BYTES, topics: vec![topic], ..FetchRequest::default() };
+    let leader = Target::Leader(partition.clone());
+    // Later versions name topics by their IDs.
+    let (response, _) = cluster.send_versioned(&leader, 4..=12, |_| request.clone()).await?;
+    let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+    let bytes = data.and_then(|data| data.records?.bytes().cloned()).unwrap_or_default();
+    let mut complete_until = offset;
+    for batch in BatchViews::new(&bytes).map_while(Result::ok) {
+        let header = batch.header();
+        if header.base_offset > complete_until || header.count <= header.last_offset_delta {
+            return Ok(Scanned { complete_until, ends_at_removal: true });
+        }
+        complete_until = complete_until.max(header.next_offset());
+    }
+    Ok(Scanned { complete_until, ends_at_removal: false })
+}

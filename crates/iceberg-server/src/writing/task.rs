@@ -1,0 +1,297 @@
+//! The task that copies a topic to its table, commits, and runs maintenance.
+//!
+//! The task receives the topic's settings through a channel. When the channel is closed, the task
+//! commits the records that it has read before it exits, because they cannot be reread from a
+//! deleted topic.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_client::ConsumerRecord;
+use ottla_iceberg::Record;
+use ottla_iceberg::upkeep::Limits;
+use ottla_supervision::Job;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::reader::Reader;
+use super::schedule::Schedule;
+use super::table::Table;
+use super::{Shared, schemas};
+use crate::error::{COMMIT, Error, Outage, PARTITIONING, UPKEEP};
+use crate::topics::{LOOKUP_INTERVAL, TableTopic};
+
+/// Time after which a reopened table that has nothing to commit is considered recovered.
+const RECOVERY_TIME: Duration = Duration::from_secs(10);
+/// How long a stopping task keeps appending records that are already fetched.
+const DRAIN_TIME: Duration = Duration::from_secs(2);
+
+type Settings = watch::Receiver<TableTopic>;
+
+/// The jobs of a table, which succeed and fail independently.
+struct Jobs {
+    merges: Job,
+    orphans: Job,
+    publication: Job,
+    partitioning: Job,
+}
+
+/// One attempt to write a table. It ends with the first error.
+struct Session<'a> {
+    shared: &'a Shared,
+    jobs: &'a Jobs,
+    settings: Settings,
+    topic: TableTopic,
+    table: Table,
+    reader: Reader,
+    schedule: Schedule,
+    /// The number of bad records that were logged.
+    logged_bad_records: u64,
+    is_published: bool,
+}
+
+/// Writes a topic's table until `settings` is closed. After any error, resumes from the offsets
+/// stored in the table.
+pub(super) async fn run(shared: Arc<Shared>, mut settings: Settings) {
+    let name = settings.borrow().name.clone();
+    tracing::info!(topic = name, "this node writes the topic's Iceberg table");
+    let mut outage = Outage::new(&name, "write it", &shared.jobs);
+    let jobs = Jobs {
+        merges: shared.jobs.job(&UPKEEP),
+        orphans: shared.jobs.job(&UPKEEP),
+        publication: shared.jobs.job(&COMMIT),
+        partitioning: shared.jobs.job(&PARTITIONING),
+    };
+    while !is_closed(&settings) {
+        let outcome = match Session::open(&shared, &jobs, settings.clone()).await {
+            Ok(mut session) => {
+                let outcome = session.write(&mut outage).await;
+                if is_closed(&settings) {
+                    return session.log_end(outcome.err());
+                }
+                outcome
+            }
+            Err(error) => Err(error),
+        };
+        if let Err(error) = outcome {
+            let pause = outage.pause(&error);
+            tokio::select! {
+                () = pause => {}
+                () = closed(&mut settings) => {}
+            }
+        }
+    }
+}
+
+impl<'a> Session<'a> {
+    async fn open(shared: &'a Shared, jobs: &'a Jobs, settings: Settings) -> Result<Self, Error> {
+        let topic = settings.borrow().clone();
+        let store = Arc::clone(&shared.store);
+        let catalog = Arc::clone(&shared.catalog);
+        let memory = Arc::clone(&shared.memory);
+        let table = Table::open(store, catalog, memory, &topic, &shared.jobs).await?;
+        Ok(Self {
+            shared,
+            jobs,
+            settings,
+            topic,
+            table,
+            reader: Reader::new(&shared.client, shared.memory.fetch_bytes())?,
+            schedule: Schedule::new(),
+            logged_bad_records: 0,
+            is_published: false,
+        })
+    }
+
+    async fn write(&mut self, outage: &mut Outage<'_>) -> Result<(), Error> {
+        let opened_at = Instant::now();
+        while !is_closed(&self.settings) {
+            self.topic = self.settings.borrow().clone();
+            self.publish().await;
+            let interval = self.topic.commit_interval;
+            self.read(self.schedule.until_commit(interval).min(LOOKUP_INTERVAL)).await?;
+            if self.table.writer.has_pending() {
+                self.schedule.note_pending();
+                if !self.table.writer.is_full() && !self.schedule.until_commit(interval).is_zero() {
+                    // Yield, or a backlog of fetched records would starve the other tables on this
+                    // thread.
+                    tokio::task::yield_now().await;
+                    continue;
+                }
+                self.commit().await?;
+                outage.end();
+            } else if opened_at.elapsed() >= RECOVERY_TIME {
+                outage.end();
+            }
+            match self.keep_up().await {
+                Err(error @ Error::Outdated(_)) => return Err(error),
+                Err(error) => {
+                    let topic = &self.topic.name;
+                    tracing::warn!(topic, %error, "maintenance of the Iceberg table has failed, will retry");
+                }
+                Ok(()) => {}
+            }
+        }
+        self.finish().await
+    }
+
+    /// Appends the records of one poll. Returns false if there are none.
+    async fn read(&mut self, timeout: Duration) -> Result<bool, Error> {
+        let records = match self.reader.poll(&self.topic, &mut self.table.writer, timeout).await {
+            Ok(records) => records,
+            Err(error) => return self.commit_and_fail(error).await,
+        };
+        for record in &records {
+            let row = borrowed(record);
+            if let Some(id) = self.table.writer.missing_schema(&row) {
+                let registry = self.shared.registry.as_ref();
+                let schema = tokio::select! {
+                    schema = schemas::find(registry, &self.topic.name, id, &self.shared.jobs) => Some(schema),
+                    () = closed_for(&mut self.settings, DRAIN_TIME) => None,
+                };
+                let Some(schema) = schema else {
+                    return self
+                        .commit_and_fail(Error::Outdated("the schema registry is unavailable"))
+                        .await;
+                };
+                self.table.writer.learn(id, schema);
+            }
+            self.table.append(&row).await?;
+            self.table.writer.note_last_record(&row, record.leader_epoch.unwrap_or(-1));
+        }
+        if let Err(error) = self.reader.follow_positions(&mut self.table.writer).await {
+            return self.commit_and_fail(error).await;
+        }
+        Ok(!records.is_empty())
+    }
+
+    /// Commits the pending records before returning `error`, because it may not be possible to read
+    /// them again.
+    async fn commit_and_fail(&mut self, error: Error) -> Result<bool, Error> {
+        self.commit().await?;
+        Err(error)
+    }
+
+    async fn commit(&mut self) -> Result<(), Error> {
+        if !self.table.writer.has_pending() {
+            return Ok(());
+        }
+        self.schedule.begin_commit();
+        self.table.commit().await?;
+        self.is_published = false;
+        self.publish().await;
+
+        let topic = &self.topic.name;
+        let (total, reason) = self.table.writer.bad_records();
+        let count = total - std::mem::replace(&mut self.logged_bad_records, total);
+        if count > 0 {
+            tracing::warn!(topic, count, reason, "the Iceberg table has bad records");
+        }
+        match self.table.writer.partitioning_error() {
+            Some(error) => self.jobs.partitioning.failed(topic, error),
+            None => self.jobs.partitioning.succeeded(topic),
+        }
+        Ok(())
+    }
+
+    /// Publishes the committed progress if it is not published yet. A failure only makes the logs
+    /// retain more data, so writing continues.
+    async fn publish(&mut self) {
+        if self.is_published || self.table.writer.has_pending() {
+            return;
+        }
+        let outcome = self.table.publish_progress().await;
+        self.is_published = outcome.is_ok();
+        let outcome = outcome.map_err(|error| format!("cannot publish the progress: {error}"));
+        self.jobs.publication.report(&self.topic.name, &outcome);
+    }
+
+    /// Drains the fetched records and makes the final commit.
+    async fn finish(&mut self) -> Result<(), Error> {
+        let deadline = Instant::now() + DRAIN_TIME;
+        while Instant::now() < deadline && self.read(Duration::ZERO).await? {}
+        self.commit().await
+    }
+
+    fn log_end(&self, error: Option<Error>) {
+        let topic = &self.topic.name;
+        let error = error.map(tracing::field::display);
+        if self.table.writer.has_pending() {
+            tracing::warn!(
+                topic,
+                error,
+                "the last commit to the Iceberg table has failed; if the topic is deleted, the table lacks its last records"
+            );
+            return;
+        }
+        let next_offsets = &self.table.writer.progress().next_offsets;
+        match self.reader.lag() {
+            0 if error.is_none() => {
+                tracing::info!(topic, ?next_offsets, "made the last commit to the Iceberg table");
+            }
+            lag => tracing::warn!(
+                topic,
+                ?next_offsets,
+                lag,
+                error,
+                "the last commit to the Iceberg table may not reach the end of the topic; if the topic is deleted, the \
+                 table lacks the records after these offsets"
+            ),
+        }
+    }
+
+    /// Runs any maintenance that is due.
+    async fn keep_up(&mut self) -> Result<(), Error> {
+        if self.schedule.begin_upkeep() {
+            let limits = limits(&self.topic, self.shared.memory.file_bytes());
+            let outcome = self.table.keep_up(&limits).await;
+            self.jobs.merges.report(&self.topic.name, &outcome);
+            outcome?;
+        }
+        if self.schedule.is_orphan_search_due() {
+            let outcome = self.table.delete_orphans().await;
+            self.jobs.orphans.report(&self.topic.name, &outcome);
+            self.schedule.end_orphan_search(outcome.is_ok());
+            outcome?;
+        }
+        Ok(())
+    }
+}
+
+fn limits(topic: &TableTopic, file_bytes: u64) -> Limits {
+    let limits = Limits { file_bytes, ..Limits::default() };
+    match topic.snapshot_retention_ms {
+        // The default limit on the number of snapshots must not shorten an explicitly configured
+        // retention.
+        Some(snapshot_age_ms) => {
+            Limits { snapshot_age_ms, snapshots_max: i32::MAX as usize, ..limits }
+        }
+        None => limits,
+    }
+}
+
+fn is_closed(settings: &Settings) -> bool {
+    settings.has_changed().is_err()
+}
+
+async fn closed(settings: &mut Settings) {
+    while settings.changed().await.is_ok() {}
+}
+
+/// Completes `time` after the channel is closed.
+async fn closed_for(settings: &mut Settings, time: Duration) {
+    closed(settings).await;
+    tokio::time::sleep(time).await;
+}
+
+fn borrowed(record: &ConsumerRecord) -> Record<'_> {
+    let headers = record.headers.iter().map(|header| (&header.key[..], header.value.as_deref()));
+    Record {
+        partition: record.partition,
+        offset: record.offset,
+        timestamp_ms: record.timestamp,
+        key: record.key.as_deref(),
+        value: record.value.as_deref(),
+        headers: headers.collect(),
+    }
+}

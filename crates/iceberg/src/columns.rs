@@ -1,0 +1,135 @@
+//! Converts records to table rows, adding columns as new schemas appear. No record or schema is
+//! rejected: a record that cannot be decoded becomes a row with its raw bytes and the error.
+//!
+//! # Layout
+//! - `plan`: maps the model of a writer schema to an Iceberg type
+//! - `conversion`: logical types
+//! - `avro`, `protobuf`, `json_schema`: decode data to values of that type
+//! - `decoder`: selects the format and extracts the row from the decoded value
+//! - `evolve`: finds or adds a column for each field
+//! - `placement`: rearranges values into column order
+//! - `layout`: the table's columns, including the columns that Ottla adds
+//! - `legacy`: columns whose type does not show which form of a value they hold
+//! - `bounds`: schema size limits
+
+pub mod avro;
+mod bounds;
+mod conversion;
+mod decoder;
+mod evolve;
+mod json_schema;
+mod layout;
+mod legacy;
+mod placement;
+mod plan;
+mod protobuf;
+
+use std::collections::HashMap;
+
+use ottla_file_formats::parquet::Value;
+pub use ottla_registry::decoding::Budget;
+use ottla_registry::framing::{Framed, SchemaId, VALUE_HEADER};
+use ottla_registry::schema::ParsedSchema;
+
+use self::decoder::Decoders;
+pub use self::layout::{Columns, ERROR, KAFKA, first_schema};
+use self::layout::{Layout, error_field, value_field};
+pub use self::legacy::{LAST_LEGACY_ID, last_legacy_id};
+pub use self::placement::Placement;
+use crate::record::{Mode, Record, Source, WriteMode};
+
+/// Maximum number of cached schemas. The cache is cleared when it is full.
+const SCHEMAS_MAX: usize = 1000;
+
+/// The effect of a record on the table.
+#[derive(Debug)]
+pub enum Outcome {
+    /// A row with a value for each current column.
+    Row(Vec<Value>),
+    /// The row for a record that cannot be decoded, and the error.
+    Bad(Vec<Value>, String),
+    /// Deletes the row with the record's key.
+    Deletion,
+}
+
+/// Converts a topic's records to rows.
+#[derive(Debug)]
+pub struct Rows {
+    pub columns: Columns,
+    mode: Mode,
+    write_mode: WriteMode,
+    schemas: HashMap<SchemaId, Result<Decoders, String>>,
+    tombstone: Layout,
+    raw: Layout,
+    bad: Layout,
+}
+
+impl Rows {
+    pub fn new(columns: Columns, source: &Source) -> Self {
+        Self {
+            columns,
+            mode: source.mode,
+            write_mode: source.write_mode,
+            schemas: HashMap::new(),
+            tombstone: Layout::own(None),
+            raw: Layout::own(Some(value_field())),
+            bad: Layout::own(Some(error_field())),
+        }
+    }
+
+    pub fn missing_schema(&self, record: &Record<'_>) -> Option<SchemaId> {
+        let id = framed(record).filter(|_| self.mode == Mode::Schema)?.id;
+        (!self.schemas.contains_key(&id)).then_some(id)
+    }
+
+    pub fn learn(&mut self, id: SchemaId, schema: Result<ParsedSchema, String>) {
+        if self.schemas.len() >= SCHEMAS_MAX {
+            self.schemas.clear();
+        }
+        let is_envelope = self.write_mode == WriteMode::Debezium;
+        self.schemas.insert(id, schema.map(|schema| Decoders::new(schema, is_envelope)));
+    }
+
+    /// Forgets failed schema lookups so that they are retried. The schemas may have been imported
+    /// in the meantime.
+    pub fn forget_missing(&mut self) {
+        self.schemas.retain(|_, schema| schema.is_ok());
+    }
+
+    pub fn outcome(&mut self, record: &Record<'_>) -> Outcome {
+        let Some(value) = record.value else {
+            return match (self.write_mode, record.key) {
+                (WriteMode::Upsert | WriteMode::Debezium, Some(_)) => Outcome::Deletion,
+                _ => Outcome::Row(self.columns.own_row(&mut self.tombstone, record, None)),
+            };
+        };
+        let bytes = || Value::Bytes(value.to_vec());
+        if self.mode == Mode::Raw {
+            return Outcome::Row(self.columns.own_row(&mut self.raw, record, Some(bytes())));
+        }
+        self.decode(record).unwrap_or_else(|reason| {
+            let error = Value::Struct(vec![Value::String(reason.clone()), bytes()]);
+            Outcome::Bad(self.columns.own_row(&mut self.bad, record, Some(error)), reason)
+        })
+    }
+
+    fn decode(&mut self, record: &Record<'_>) -> Result<Outcome, String> {
+        let framed = framed(record).ok_or("the value does not begin with the id of a schema")?;
+        let of_schema = |reason: &str| format!("schema {}: {reason}", framed.id);
+        let decoders = match self.schemas.get_mut(&framed.id) {
+            Some(Ok(decoders)) => decoders,
+            Some(Err(reason)) => return Err(of_schema(reason)),
+            None => return Err(of_schema("it was not looked up")),
+        };
+        match decoders.decode(framed, &self.columns).map_err(|reason| of_schema(&reason))? {
+            Some((layout, values)) => self.columns.row(layout, record, values).map(Outcome::Row),
+            None if record.key.is_some() => Ok(Outcome::Deletion),
+            None => Err("a deletion without a key names no row".to_owned()),
+        }
+    }
+}
+
+fn framed<'a>(record: &Record<'a>) -> Option<Framed<'a>> {
+    let header = record.headers.iter().rfind(|(key, _)| *key == VALUE_HEADER.as_bytes());
+    Framed::read(header.and_then(|(_, value)| *value), record.value?)
+}

@@ -1,0 +1,157 @@
+//! Decodes values of one writer schema to the fields of a row.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+
+use ottla_file_formats::parquet::Value;
+use ottla_registry::framing::Framed;
+use ottla_registry::schema::ParsedSchema;
+use ottla_registry::schema::avro::AvroSchema;
+use prost_reflect::MessageDescriptor;
+
+use super::layout::{Columns, Layout, VALUE};
+use super::legacy::LegacyColumns;
+use super::{avro, json_schema, protobuf};
+use crate::metadata::{Field, Type};
+
+/// A schema, with a decoder for each Protobuf message seen so far. Other formats have a single
+/// decoder.
+#[derive(Debug)]
+pub struct Decoders {
+    schema: ParsedSchema,
+    is_envelope: bool,
+    by_message: HashMap<Vec<usize>, Decoder>,
+}
+
+#[derive(Debug)]
+struct Decoder {
+    format: Format,
+    envelope: Option<Envelope>,
+    layout: Layout,
+}
+
+#[derive(Debug)]
+enum Format {
+    Avro(AvroSchema, avro::Step),
+    Json(json_schema::Step),
+    Protobuf(MessageDescriptor, Type),
+}
+
+/// The indexes of the fields of a Debezium envelope.
+#[derive(Clone, Copy, Debug)]
+struct Envelope {
+    operation: usize,
+    after: usize,
+}
+
+impl Decoders {
+    pub fn new(schema: ParsedSchema, is_envelope: bool) -> Self {
+        Self { schema, is_envelope, by_message: HashMap::new() }
+    }
+
+    /// Returns the layout of a row and its values in layout order, or `None` for a delete event.
+    pub fn decode(
+        &mut self,
+        framed: Framed<'_>,
+        columns: &Columns,
+    ) -> Result<Option<(&mut Layout, Vec<Value>)>, String> {
+        let (message, bytes) = match self.schema {
+            ParsedSchema::Protobuf(_) => framed.message().ok_or("the value names no message")?,
+            _ => (Vec::new(), framed.data()),
+        };
+        let decoder = match self.by_message.entry(message) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(place) => {
+                let decoder = Decoder::new(&self.schema, place.key(), self.is_envelope, columns)?;
+                place.insert(decoder)
+            }
+        };
+        let value = decoder.format.read(bytes)?;
+        let row = match decoder.envelope {
+            Some(envelope) => envelope.open(value)?,
+            None => Some(value),
+        };
+        Ok(row.map(|row| match row {
+            Value::Struct(values) => (&mut decoder.layout, values),
+            other => (&mut decoder.layout, vec![other]),
+        }))
+    }
+}
+
+impl Decoder {
+    fn new(
+        schema: &ParsedSchema,
+        message: &[usize],
+        is_envelope: bool,
+        columns: &Columns,
+    ) -> Result<Self, String> {
+        let (kind, format) = match schema {
+            ParsedSchema::Avro(schema) => {
+                avro::plan(schema).map(|(kind, step)| (kind, Format::Avro(schema.clone(), step)))?
+            }
+            ParsedSchema::Json(schema) => {
+                let legacy = LegacyColumns::new(columns, is_envelope);
+                json_schema::plan(schema, legacy).map(|(kind, step)| (kind, Format::Json(step)))?
+            }
+            ParsedSchema::Protobuf(schema) => {
+                let missing = || format!("there is no message at {message:?}");
+                let message = schema.message_at(message).ok_or_else(missing)?;
+                let kind = protobuf::plan(schema, &message)?;
+                (kind.clone(), Format::Protobuf(message, kind))
+            }
+        };
+        let mut fields = fields_of(Field::optional(VALUE, kind));
+        let envelope = is_envelope.then(|| Envelope::find(&fields)).transpose()?;
+        if let Some(envelope) = envelope {
+            fields = fields_of(fields.swap_remove(envelope.after));
+        }
+        Ok(Self { format, envelope, layout: Layout::written(fields) })
+    }
+}
+
+/// Returns the fields of a struct. Any other value is the only field, and keeps its conversion.
+fn fields_of(field: Field) -> Vec<Field> {
+    match field.kind {
+        Type::Struct { fields } => fields,
+        kind => vec![Field { other: field.other, ..Field::optional(VALUE, kind) }],
+    }
+}
+
+impl Format {
+    fn read(&self, bytes: &[u8]) -> Result<Value, String> {
+        match self {
+            Self::Avro(schema, step) => match avro::read(schema, step, bytes)? {
+                (value, []) => Ok(value),
+                (_, rest) => Err(format!("{} bytes follow the Avro data", rest.len())),
+            },
+            Self::Json(step) => json_schema::read(step, bytes),
+            Self::Protobuf(message, kind) => protobuf::read(message, kind, bytes),
+        }
+    }
+}
+
+impl Envelope {
+    fn find(fields: &[Field]) -> Result<Self, String> {
+        let place = |name: &str| {
+            let missing = || format!("it is not Debezium's envelope, which has a field {name}");
+            fields.iter().position(|field| field.name == name).ok_or_else(missing)
+        };
+        Ok(Self { operation: place("op")?, after: place("after")? })
+    }
+
+    /// Returns the row after the change, or `None` if it was deleted.
+    fn open(self, envelope: Value) -> Result<Option<Value>, String> {
+        let Value::Struct(mut values) = envelope else {
+            return Err("the envelope is null".to_owned());
+        };
+        let after = std::mem::replace(&mut values[self.after], Value::Null);
+        match (&values[self.operation], after) {
+            (Value::String(operation), _) if operation == "d" => Ok(None),
+            (Value::String(operation), Value::Null) => {
+                Err(format!("operation {operation} has no row, and is not applied"))
+            }
+            (_, Value::Null) => Err("the envelope has no operation and no row".to_owned()),
+            (_, after) => Ok(Some(after)),
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Decodes JSON to column values. Only types are checked, not the schema's other constraints.
+
+use indexmap::IndexMap;
+use ottla_file_formats::parquet::Value;
+use ottla_java::json::Json;
+use ottla_registry::decoding::Budget;
+use ottla_registry::schema::json_schema::JsonSchema;
+
+use super::legacy::LegacyColumns;
+pub use super::plan::Step;
+use super::plan::temporal_value;
+use crate::metadata::Type;
+
+/// Returns the column type and the decoding plan for a schema. Fails if the schema has too many
+/// fields.
+pub fn plan(schema: &JsonSchema, legacy: LegacyColumns<'_>) -> Result<(Type, Step), String> {
+    super::plan::plan(schema.model().map_err(|error| error.to_string())?, legacy)
+}
+
+pub fn read(step: &Step, bytes: &[u8]) -> Result<Value, String> {
+    let mut budget = Budget::for_json(bytes)?;
+    let json = Json::parse_exact(bytes).map_err(|error| format!("invalid JSON: {error}"))?;
+    value(step, json, &mut budget)
+}
+
+fn value(step: &Step, json: Json, budget: &mut Budget) -> Result<Value, String> {
+    let mismatch = || "the value is not of its schema's type".to_owned();
+    budget.spend_values(1)?;
+    Ok(match (step, json) {
+        (Step::Wrapped(step), json) => Value::Struct(vec![value(step, json, budget)?]),
+        (_, Json::Null) => Value::Null,
+        (Step::Conditional(step) | Step::Convertible(_, step), json) => value(step, json, budget)?,
+        (Step::Json(_), json) => text(&json, budget)?,
+        (Step::Boolean, Json::Boolean(flag)) => Value::Boolean(flag),
+        (Step::Long, Json::Number(digits)) => Value::Long(integer(&digits).ok_or_else(mismatch)?),
+        (Step::Date | Step::Time(_) | Step::Timestamp(_), Json::Number(digits)) => {
+            temporal_value(step, integer(&digits).ok_or_else(mismatch)?)?
+        }
+        (Step::Double, Json::Number(digits)) => {
+            let number = digits.parse().ok().filter(|number: &f64| number.is_finite());
+            Value::Double(number.ok_or_else(mismatch)?)
+        }
+        // Connect's converter writes non-finite doubles as strings.
+        (Step::Double, Json::String(text)) => match text.as_str() {
+            "NaN" => Value::Double(f64::NAN),
+            "Infinity" => Value::Double(f64::INFINITY),
+            "-Infinity" => Value::Double(f64::NEG_INFINITY),
+            _ => return Err(mismatch()),
+        },
+        (Step::String, Json::String(text)) | (Step::Digits, Json::Number(text)) => {
+            budget.spend(text.len())?;
+            Value::String(text)
+        }
+        (Step::Record { fields, keeps_additional }, Json::Object(members)) => {
+            record(fields, *keeps_additional, members, budget)?
+        }
+        (Step::Array(step), Json::Array(items)) => {
+            let items = items.into_iter().map(|item| value(step, item, budget));
+            Value::List(items.collect::<Result<_, _>>()?)
+        }
+        (Step::Map(step), Json::Object(members)) => {
+            let mut entries = Vec::with_capacity(members.len());
+            for (name, json) in members {
+                budget.spend_values(1)?;
+                budget.spend(name.len())?;
+                entries.push((Value::String(name), value(step, json, budget)?));
+            }
+            Value::Map(entries)
+        }
+        _ => return Err(mismatch()),
+    })
+}
+
+fn record(
+    fields: &IndexMap<String, Step>,
+    keeps_additional: bool,
+    members: Vec<(String, Json)>,
+    budget: &mut Budget,
+) -> Result<Value, String> {
+    budget.spend_values(fields.len().saturating_sub(members.len()))?;
+    let mut values = vec![Value::Null; fields.len() + usize::from(keeps_additional)];
+    let mut additional = Vec::new();
+    for (name, json) in members {
+        if let Some((index, _, step)) = fields.get_full(&name)
+            && belongs_in_field(step, &json)
+        {
+            values[index] =
+                value(step, json, budget).map_err(|reason| format!("{name}: {reason}"))?;
+            continue;
+        }
+        budget.spend_values(1)?;
+        if keeps_additional {
+            additional.push((name, json));
+        }
+    }
+    if !additional.is_empty() {
+        values[fields.len()] = text(&Json::Object(additional), budget)?;
+    }
+    Ok(Value::Struct(values))
+}
+
+/// Returns false for the value of a conditional member that does not have the member's type.
+fn belongs_in_field(step: &Step, json: &Json) -> bool {
+    match step {
+        Step::Conditional(step) => has_type(step, json),
+        _ => true,
+    }
+}
+
+/// Returns true if the step can read the value.
+fn has_type(step: &Step, json: &Json) -> bool {
+    match (step, json) {
+        // A nested conditional member accepts any value, because its own object keeps the value.
+        (Step::Json(_) | Step::Conditional(_), _) => true,
+        (Step::Record { fields, .. }, Json::Object(members)) => members
+            .iter()
+            .all(|(name, json)| fields.get(name).is_none_or(|step| has_type(step, json))),
+        (Step::Array(step), Json::Array(items)) => items.iter().all(|item| has_type(step, item)),
+        (Step::Map(step), Json::Object(members)) => {
+            members.iter().all(|(_, json)| has_type(step, json))
+        }
+        (Step::Convertible(conversion, step), _) => {
+            let mut budget = Budget::for_input(0);
+            let decoded = value(step, json.clone(), &mut budget);
+            decoded.and_then(|decoded| conversion.apply(decoded, &mut budget)).is_ok()
+        }
+        _ => value(step, json.clone(), &mut Budget::unlimited()).is_ok(),
+    }
+}
+
+fn text(json: &Json, budget: &mut Budget) -> Result<Value, String> {
+    let text = format!("{json:#}");
+    budget.spend(text.len())?;
+    Ok(Value::String(text))
+}
+
+/// Parses an integer. JSON Schema also treats 1.0 as an integer.
+fn integer(digits: &str) -> Option<i64> {
+    let is_exact = |float: &f64| float.fract() == 0.0 && float.abs() < (1_u64 << 53) as f64;
+    digits.parse().ok().or_else(|| digits.parse().ok().filter(is_exact).map(|float| float as i64))
+}

@@ -1,0 +1,477 @@
+//! Maps the model of a schema to an Iceberg type, and plans the steps that decode its values.
+//!
+//! The types here describe the decoded values. A field whose logical type needs a [`Conversion`] is
+//! marked with it, and the column determines whether the conversion is applied.
+
+mod alternatives;
+
+use indexmap::IndexMap;
+use ottla_file_formats::parquet::Value;
+use ottla_java::json::Json;
+use ottla_registry::model::{self, Kind, Meaning, Model, Record, TimeUnit, TypeId};
+use ottla_registry::schema::SchemaType;
+
+use super::bounds::{DEPTH_MAX, FIELDS_MAX};
+use super::conversion::{Conversion, Digits, Encoding, PRECISION_MAX};
+use super::layout::VALUE;
+use super::legacy::{LegacyColumns, Segment};
+use crate::metadata::{Field, Primitive, Type};
+
+/// The field for the members of a JSON object that no other field holds.
+const ADDITIONAL_MEMBERS: &str = "additional_properties";
+
+/// How to decode a value of one type.
+#[derive(Debug)]
+pub enum Step {
+    Null,
+    Boolean,
+    Int,
+    Long,
+    Float,
+    Double,
+    /// The digits of a JSON number, as a string.
+    Digits,
+    String,
+    Bytes,
+    Fixed(u64),
+    Enum(Vec<String>),
+    Date,
+    Time(TimeUnit),
+    Timestamp(TimeUnit),
+    /// A decimal, encoded as `fixed` if `size` is set and as `bytes` otherwise.
+    Decimal {
+        size: Option<u64>,
+        precision: u8,
+    },
+    Record {
+        fields: IndexMap<String, Step>,
+        /// True if an extra trailing field holds the undeclared members of a JSON object.
+        keeps_additional: bool,
+    },
+    /// A value that is the only field of a struct.
+    Wrapped(Box<Step>),
+    /// A member of a JSON object that may have another type. Such a value is kept with the additional members.
+    Conditional(Box<Step>),
+    /// A value inside a conditional member, which has its type only if the conversion accepts it.
+    Convertible(Conversion, Box<Step>),
+    Array(Box<Step>),
+    Map(Box<Step>),
+    /// An Avro union with at most one type besides null.
+    Optional(Vec<Step>),
+    /// An Avro union as a struct of `width` fields, with the index of the field for each branch except null.
+    Union {
+        width: usize,
+        branches: Vec<Option<(usize, Step)>>,
+    },
+    /// A value that has no column type, which is kept as a JSON string.
+    Json(TypeId),
+}
+
+/// Returns the type of a schema's values and the step that reads them. Fails if the schema has too many fields.
+pub fn plan(model: &Model, legacy: LegacyColumns<'_>) -> Result<(Type, Step), String> {
+    // If merging objects exceeds the field limit, fall back to storing unions as JSON text.
+    let planned = Planner::new(model, legacy, true)
+        .plan(model.root())
+        .or_else(|_| Planner::new(model, legacy, false).plan(model.root()))?;
+    // Protobuf is read by its type and not by steps, so its type cannot be wrapped.
+    let is_protobuf = model.format() == SchemaType::Protobuf;
+    if is_protobuf || planned.conversion.is_none() || matches!(planned.kind, Type::Struct { .. }) {
+        return Ok((planned.kind, planned.step));
+    }
+    // Only a field can carry a conversion.
+    let (field, step) = planned.into_field(VALUE);
+    Ok((Type::Struct { fields: vec![field] }, Step::Wrapped(Box::new(step))))
+}
+
+struct Planned {
+    kind: Type,
+    step: Step,
+    /// The conversion of the value, or of the innermost values of a list or a map.
+    conversion: Option<Conversion>,
+}
+
+impl Planned {
+    fn new(kind: impl Into<Type>, step: Step) -> Self {
+        Self { kind: kind.into(), step, conversion: None }
+    }
+
+    fn json(id: TypeId) -> Self {
+        Self::new(Primitive::String, Step::Json(id)).converted(Conversion::Json)
+    }
+
+    fn converted(self, conversion: Conversion) -> Self {
+        Self { conversion: Some(conversion), ..self }
+    }
+
+    fn into_field(self, name: &str) -> (Field, Step) {
+        let mut field = Field::optional(name, self.kind);
+        if let Some(conversion) = self.conversion {
+            conversion.attach_to(&mut field);
+        }
+        (field, self.step)
+    }
+}
+
+struct Planner<'a> {
+    model: &'a Model,
+    /// The types that enclose the current type.
+    around: Vec<TypeId>,
+    /// The number of fields so far.
+    fields: usize,
+    legacy: LegacyColumns<'a>,
+    /// The path to the current value.
+    path: Vec<Segment>,
+    /// False if unions of objects are kept as JSON text.
+    merges_objects: bool,
+    /// True inside a union of objects.
+    is_merged: bool,
+    /// True inside a conditional member.
+    is_conditional: bool,
+}
+
+impl<'a> Planner<'a> {
+    fn new(model: &'a Model, legacy: LegacyColumns<'a>, merges_objects: bool) -> Self {
+        Self {
+            model,
+            around: Vec::new(),
+            fields: 0,
+            legacy,
+            path: Vec::new(),
+            merges_objects,
+            is_merged: false,
+            is_conditional: false,
+        }
+    }
+
+    fn is_json(&self) -> bool {
+        self.model.format() == SchemaType::Json
+    }
+
+    fn plan(&mut self, id: TypeId) -> Result<Planned, String> {
+        let model = self.model;
+        let declared = model.get(id);
+        if let Kind::Union { branches, common } = &declared.kind {
+            return self.union(id, branches, *common);
+        }
+        if declared.is_loose && self.is_plain_string(id) {
+            return Ok(Planned::new(Primitive::String, Step::String));
+        }
+        if declared.is_loose || declared.meaning() == Some(Meaning::Json) {
+            return Ok(Planned::json(id));
+        }
+        if let Some(planned) = self.scalar(id) {
+            return Ok(self.checked(planned));
+        }
+        // The lists and maps of Protobuf cannot contain each other, so only its messages count as levels.
+        let is_level =
+            model.format() != SchemaType::Protobuf || matches!(declared.kind, Kind::Record(_));
+        if !is_level {
+            return self.container(id);
+        }
+        if self.around.contains(&model.origin(id)) || self.around.len() >= DEPTH_MAX {
+            return Ok(Planned::json(id));
+        }
+        self.around.push(model.origin(id));
+        let planned = self.container(id);
+        self.around.pop();
+        planned
+    }
+
+    fn container(&mut self, id: TypeId) -> Result<Planned, String> {
+        Ok(match self.model.kind(id) {
+            Kind::Array(item) | Kind::Entries(item) => {
+                let Planned { kind, step, conversion } =
+                    self.plan_inner(Segment::Element, *item)?;
+                Planned { kind: Type::list(kind), step: Step::Array(Box::new(step)), conversion }
+            }
+            Kind::Map { key, value } => {
+                let key = self.plan(*key)?.kind;
+                let Planned { kind, step, conversion } =
+                    self.plan_inner(Segment::MapValue, *value)?;
+                Planned { kind: Type::map(key, kind), step: Step::Map(Box::new(step)), conversion }
+            }
+            // Parquet has no empty struct.
+            Kind::Record(record)
+                if !record.fields.is_empty() || self.around.len() == 1 && !self.is_json() =>
+            {
+                let planned = self.record(record)?;
+                self.checked(Planned { conversion: self.struct_conversion(id, record), ..planned })
+            }
+            _ => Planned::json(id),
+        })
+    }
+
+    fn plan_inner(&mut self, segment: Segment, id: TypeId) -> Result<Planned, String> {
+        self.path.push(segment);
+        let planned = self.plan(id);
+        self.path.pop();
+        planned
+    }
+
+    /// Lets a conditional member check its conversion while it is read, because a later failure would fail the record.
+    fn checked(&self, planned: Planned) -> Planned {
+        match planned.conversion {
+            Some(conversion) if self.is_conditional && conversion != Conversion::Json => {
+                Planned { step: Step::Convertible(conversion, Box::new(planned.step)), ..planned }
+            }
+            _ => planned,
+        }
+    }
+
+    fn record(&mut self, record: &Record) -> Result<Planned, String> {
+        let mut members = Vec::with_capacity(record.fields.len());
+        for field in &record.fields {
+            let planned = self
+                .member(&field.name, field.has_conditional_type, |planner| planner.field(field))?;
+            members.push(planned.into_field(&field.name));
+        }
+        self.structure(members, record.has_additional_members)
+    }
+
+    /// Plans one member of a record with `plan`.
+    fn member(
+        &mut self,
+        name: &str,
+        is_conditional: bool,
+        plan: impl FnOnce(&mut Self) -> Result<Planned, String>,
+    ) -> Result<Planned, String> {
+        self.count_field()?;
+        let was_conditional = self.is_conditional;
+        self.is_conditional |= is_conditional;
+        self.path.push(Segment::Member(name.to_owned()));
+        let planned = plan(self);
+        self.path.pop();
+        self.is_conditional = was_conditional;
+        let mut planned = planned?;
+        if is_conditional && !matches!(planned.step, Step::Json(_)) {
+            planned.step = Step::Conditional(Box::new(planned.step));
+        }
+        Ok(planned)
+    }
+
+    /// Plans a struct of the members, with a last field for additional members if there can be any.
+    fn structure(
+        &mut self,
+        members: Vec<(Field, Step)>,
+        has_additional_members: bool,
+    ) -> Result<Planned, String> {
+        let mut columns = Vec::with_capacity(members.len());
+        let mut fields = IndexMap::with_capacity(members.len());
+        for (column, step) in members {
+            fields.insert(column.name.clone(), step);
+            columns.push(column);
+        }
+        let keeps_additional = has_additional_members
+            || fields.values().any(|step| matches!(step, Step::Conditional(_)));
+        if keeps_additional {
+            self.count_field()?;
+            let mut column = Field::optional(ADDITIONAL_MEMBERS, Primitive::String);
+            Conversion::Json.attach_to(&mut column);
+            columns.push(column);
+        }
+        let step = Step::Record { fields, keeps_additional };
+        Ok(Planned::new(Type::Struct { fields: columns }, step))
+    }
+
+    fn field(&mut self, field: &model::Field) -> Result<Planned, String> {
+        // The first declaration of a member decides whether it is a JSON string. Existing tables depend on that.
+        let first = self.model.get(self.model.unwrap_nullable(field.first_declared).0);
+        let is_untyped = first.is_loose || matches!(first.kind, Kind::Any);
+        if is_untyped && !self.is_plain_string(field.id) {
+            return Ok(Planned::json(field.id));
+        }
+        self.plan(field.id)
+    }
+
+    fn count_field(&mut self) -> Result<(), String> {
+        self.fields += 1;
+        if self.fields > FIELDS_MAX {
+            return Err(format!("the schema has more than {FIELDS_MAX} fields"));
+        }
+        Ok(())
+    }
+
+    fn union(
+        &mut self,
+        id: TypeId,
+        branches: &[TypeId],
+        common: Option<TypeId>,
+    ) -> Result<Planned, String> {
+        let model = self.model;
+        let others = model.branches(id);
+        match (model.format(), &others[..], common) {
+            (SchemaType::Avro, [] | [_], _) => self.optional(branches),
+            (SchemaType::Avro, ..) => {
+                self.around.push(id);
+                let planned = self.union_struct(branches);
+                self.around.pop();
+                planned
+            }
+            (_, [only], _) => self.plan(*only),
+            (_, _, Some(common)) => self.plan(common),
+            (SchemaType::Json, ..) => self.alternatives(id),
+            _ => Ok(Planned::json(id)),
+        }
+    }
+
+    fn optional(&mut self, branches: &[TypeId]) -> Result<Planned, String> {
+        let mut planned = Planned::new(Primitive::String, Step::Null);
+        let mut steps = Vec::with_capacity(branches.len());
+        for branch in branches {
+            if self.model.is_null(*branch) {
+                steps.push(Step::Null);
+            } else {
+                planned = self.plan(*branch)?;
+                steps.push(std::mem::replace(&mut planned.step, Step::Null));
+            }
+        }
+        Ok(Planned { step: Step::Optional(steps), ..planned })
+    }
+
+    /// Plans a struct with a field for each branch, named after the branch's type.
+    fn union_struct(&mut self, ids: &[TypeId]) -> Result<Planned, String> {
+        let mut fields = Vec::new();
+        let mut branches = Vec::new();
+        for id in ids {
+            if self.model.is_null(*id) {
+                branches.push(None);
+                continue;
+            }
+            self.count_field()?;
+            let name = self.model.get(*id).name.as_deref().unwrap_or_default();
+            let (field, step) = self.plan(*id)?.into_field(name);
+            branches.push(Some((fields.len(), step)));
+            fields.push(field);
+        }
+        let width = fields.len();
+        Ok(Planned::new(Type::Struct { fields }, Step::Union { width, branches }))
+    }
+
+    /// Plans a type that is a single column. Returns `None` for other types.
+    fn scalar(&self, id: TypeId) -> Option<Planned> {
+        let declared = self.model.get(id);
+        let meaning = declared.meaning();
+        let is_integer =
+            matches!(declared.kind, Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64);
+        if is_integer && let Some(planned) = meaning.and_then(temporal) {
+            return Some(planned);
+        }
+        Some(match &declared.kind {
+            Kind::Null if !self.is_json() => Planned::new(Primitive::String, Step::Null),
+            Kind::Any | Kind::Null => Planned::json(id),
+            Kind::Boolean => Planned::new(Primitive::Boolean, Step::Boolean),
+            Kind::Int32 if !self.is_json() => Planned::new(Primitive::Int, Step::Int),
+            Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64 | Kind::UInt32 => {
+                Planned::new(Primitive::Long, Step::Long)
+            }
+            Kind::UInt64 => {
+                Planned::new(Primitive::Decimal { precision: 20, scale: 0 }, Step::Long)
+            }
+            Kind::Float32 if !self.is_json() => Planned::new(Primitive::Float, Step::Float),
+            Kind::Float32 | Kind::Float64 | Kind::ExactNumber => match digits(meaning) {
+                Some(digits) if self.is_json() => Planned::new(Primitive::Double, Step::Digits)
+                    .converted(Conversion::Decimal(Encoding::Digits, digits)),
+                _ => Planned::new(Primitive::Double, Step::Double),
+            },
+            Kind::String if meaning == Some(Meaning::ZonedTimestamp) => {
+                Planned::new(Primitive::String, Step::String).converted(Conversion::Timestamp)
+            }
+            Kind::String => Planned::new(Primitive::String, Step::String),
+            Kind::Bytes if self.is_json() => {
+                let decimal = |digits| Conversion::Decimal(Encoding::Base64, digits);
+                let conversion = digits(meaning).map_or(Conversion::Base64, decimal);
+                Planned::new(Primitive::String, Step::String).converted(conversion)
+            }
+            Kind::Bytes => binary(declared, None),
+            Kind::Fixed(size) => binary(declared, Some(*size)),
+            Kind::Enum(symbols) if !symbols.iter().all(is_string_or_null) => Planned::json(id),
+            Kind::Enum(symbols) if self.model.format() == SchemaType::Avro => {
+                let symbols = symbols.iter().filter_map(Json::as_str).map(str::to_owned);
+                Planned::new(Primitive::String, Step::Enum(symbols.collect()))
+            }
+            Kind::Enum(_) => Planned::new(Primitive::String, Step::String),
+            Kind::Record(_) => match (self.model.format(), meaning) {
+                (SchemaType::Protobuf, Some(Meaning::Timestamp(unit))) => {
+                    Planned::new(Primitive::Timestamptz, Step::Timestamp(unit))
+                }
+                _ => return None,
+            },
+            Kind::Array(_) | Kind::Entries(_) | Kind::Map { .. } | Kind::Union { .. } => {
+                return None;
+            }
+        })
+    }
+
+    /// Returns the conversion of a record whose fields are the parts of a date, a time or a decimal.
+    fn struct_conversion(&self, id: TypeId, record: &Record) -> Option<Conversion> {
+        let meaning = self.model.get(id).meaning()?;
+        let names: Vec<&str> = record.fields.iter().map(|field| field.name.as_str()).collect();
+        match (meaning, &names[..]) {
+            (Meaning::Date, ["year", "month", "day"]) => Some(Conversion::DateParts),
+            (Meaning::Time(_), ["hours", "minutes", "seconds", "nanos"]) => {
+                Some(Conversion::TimeParts)
+            }
+            (Meaning::Decimal { .. }, _) => {
+                let index = |name| names.iter().position(|known| *known == name);
+                let encoding = Encoding::Struct { value: index("value")?, scale: index("scale")? };
+                Some(Conversion::Decimal(encoding, digits(Some(meaning))?))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Plans an integer that stands for a date or a time.
+fn temporal(meaning: Meaning) -> Option<Planned> {
+    Some(match meaning {
+        Meaning::Date => Planned::new(Primitive::Date, Step::Date),
+        Meaning::Time(unit) => {
+            Planned::new(Primitive::Time, Step::Time(unit)).converted(Conversion::Time)
+        }
+        Meaning::LocalTimestamp(unit) => Planned::new(Primitive::Timestamp, Step::Timestamp(unit)),
+        Meaning::Timestamp(unit) => Planned::new(Primitive::Timestamptz, Step::Timestamp(unit)),
+        Meaning::ZonedTimestamp | Meaning::Decimal { .. } | Meaning::Json => return None,
+    })
+}
+
+/// Plans bytes in Avro or Protobuf, which have a `size` if they are fixed.
+fn binary(declared: &model::Type, size: Option<u64>) -> Planned {
+    let bytes = Planned::new(Primitive::Binary, size.map_or(Step::Bytes, Step::Fixed));
+    let Some(digits) = digits(declared.meaning()) else { return bytes };
+    let is_avro = declared.logical.is_some_and(|one| one.vocabulary == model::Vocabulary::Avro);
+    let precision = digits.precision.and_then(|precision| u8::try_from(precision).ok());
+    let scale = digits.scale.and_then(|scale| u8::try_from(scale).ok());
+    match (precision, scale) {
+        (Some(precision @ 1..=PRECISION_MAX), Some(scale)) if is_avro && scale <= precision => {
+            Planned::new(Primitive::Decimal { precision, scale }, Step::Decimal { size, precision })
+        }
+        _ => bytes.converted(Conversion::Decimal(Encoding::Bytes, digits)),
+    }
+}
+
+fn digits(meaning: Option<Meaning>) -> Option<Digits> {
+    match meaning? {
+        Meaning::Decimal { precision, scale } => Some(Digits { precision, scale }),
+        _ => None,
+    }
+}
+
+fn is_string_or_null(json: &Json) -> bool {
+    matches!(json, Json::String(_) | Json::Null)
+}
+
+/// Converts the number of a [`Step::Date`], [`Step::Time`] or [`Step::Timestamp`] to days or microseconds.
+pub fn temporal_value(step: &Step, number: i64) -> Result<Value, String> {
+    let out_of_range = |name: &str| format!("{number} is out of the range of a {name}");
+    match step {
+        Step::Time(unit) => {
+            unit.to_micros(number).map(Value::Long).ok_or_else(|| out_of_range("time"))
+        }
+        // PostgreSQL's infinity arrives as the largest number of milliseconds, and stays the largest.
+        Step::Timestamp(unit) => {
+            let infinity = if number < 0 { -i64::MAX } else { i64::MAX };
+            Ok(Value::Long(unit.to_micros(number).unwrap_or(infinity)))
+        }
+        _ => i32::try_from(number).map(Value::Int).map_err(|_| out_of_range("date")),
+    }
+}

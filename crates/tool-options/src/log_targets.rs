@@ -1,0 +1,83 @@
+//! Former names of log targets, which scripts and configurations still use.
+
+use std::borrow::Cow;
+
+/// Pairs of former and current names. If one name is a prefix of another, the longer name comes
+/// first.
+pub const FORMER: [(&str, &str); 34] = [
+    ("ottla_broker::security", "ottla_broker::authorization"),
+    ("ottla_cluster::connection", "ottla_connection"),
+    ("ottla_cluster", "ottla_client_core"),
+    ("ottla_command_line", "ottla_tool_options"),
+    ("ottla_console", "ottla_web_console"),
+    ("ottla_coordination::kind", "ottla_coordinator_runtime::shard"),
+    ("ottla_coordination::shards", "ottla_coordinator_runtime::runtime"),
+    ("ottla_coordination", "ottla_coordinator_runtime"),
+    ("ottla_coordinator_runtime::driver", "ottla_coordinator_runtime::loading"),
+    ("ottla_coordinator_runtime::loader", "ottla_coordinator_runtime::loading"),
+    ("ottla_coordinator_runtime::serving", "ottla_coordinator_runtime::task"),
+    ("ottla_hosting::partitions", "ottla_replicas::replica_manager"),
+    ("ottla_hosting", "ottla_replicas"),
+    ("ottla_journal::gathered", "ottla_wal::buffer"),
+    ("ottla_journal::handle", "ottla_wal::journal"),
+    ("ottla_journal", "ottla_wal"),
+    ("ottla_log_store", "ottla_diskless"),
+    ("ottla_node::cluster", "ottla_node::membership"),
+    ("ottla_node::controller::metadata_log", "ottla_node::metadata_log::log"),
+    ("ottla_node::controller::registration", "ottla_node::membership::controller_registration"),
+    ("ottla_node::controller::snapshot_file", "ottla_node::metadata_log::snapshot_file"),
+    ("ottla_node::controller::snapshot_store", "ottla_node::metadata_log::snapshot_store"),
+    ("ottla_node::controller::snapshots", "ottla_node::metadata_log::snapshot_store"),
+    ("ottla_node::registration", "ottla_node::membership::broker_registration"),
+    ("ottla_node::roles", "ottla_node::membership::roles"),
+    ("ottla_node::security::node_security", "ottla_node::authentication::node"),
+    ("ottla_node::security", "ottla_node::authentication"),
+    ("ottla_node::upkeep", "ottla_node::scheduler"),
+    ("ottla_node::vitals", "ottla_node::health"),
+    ("ottla_remote_log", "ottla_tiered"),
+    ("ottla_service", "ottla_state_topic"),
+    ("ottla_table_server", "ottla_iceberg_server"),
+    ("ottla_terminal", "ottla_tool_options"),
+    ("ottla_traffic", "ottla_console_tools"),
+];
+
+/// Returns the current name of a log target that may have been renamed.
+#[must_use]
+pub fn present(target: &str) -> Cow<'_, str> {
+    let renamed = FORMER.iter().find_map(|(former, present)| {
+        let rest = target.strip_prefix(former)?;
+        let is_whole_name = !rest.starts_with(|next: char| next.is_alphanumeric() || next == '_');
+        is_whole_name.then(|| format!("{present}{rest}"))
+    });
+    renamed.map_or(Cow::Borrowed(target), Cow::Owned)
+}
+
+/// Replaces former target names in an `OTTLA_LOG` filter, a comma-separated list of `target=level`
+/// items.
+#[must_use]
+pub fn present_filter(filter: &str) -> String {
+    filter.split(',').map(|item| present(item.trim())).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn former_targets_in_filters_are_replaced() {
+        for (given, wanted) in [
+            ("info", "info"),
+            ("ottla_journal=warn,ottla_journal::gathered", "ottla_wal=warn,ottla_wal::buffer"),
+            ("ottla_console,ottla_console_tools", "ottla_web_console,ottla_console_tools"),
+            ("ottla_log_store::journal=debug", "ottla_diskless::journal=debug"),
+            ("info, ottla_hosting=debug", "info,ottla_replicas=debug"),
+            (
+                "ottla_hosting::partitions::moves=trace",
+                "ottla_replicas::replica_manager::moves=trace",
+            ),
+            ("ottla_hostings=debug,ottla_cluster", "ottla_hostings=debug,ottla_client_core"),
+        ] {
+            assert_eq!(present_filter(given), wanted);
+        }
+    }
+}
