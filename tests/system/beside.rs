@@ -109,7 +109,7 @@ fn certificates_of_callers_are_a_login_at_every_address() {
     setup.change("ottla.sql.listener", format!("https://{secure},http://{open}"));
     let node = setup.start();
     node.says("the node runs without SQL");
-    node.says(&format!("callers of SQL at http://{open} would need none"));
+    node.says(&format!("callers of SQL at http://{open} would not be authenticated"));
     assert!(TcpStream::connect(open).is_err() && TcpStream::connect(secure).is_err());
     node.stop();
 
@@ -139,7 +139,7 @@ fn callers_that_act_by_the_login_of_a_server_are_told_of() {
     node.stop();
     give_file(&mut setup, "sql", &login("sql", ""));
     let node = setup.start();
-    node.says("need no login, and act by its login for Kafka");
+    node.says("need no login, and access Kafka with its credentials");
     sql(&setup, "SHOW TOPICS;").expect("a listener without login exists");
 }
 
@@ -330,7 +330,7 @@ fn cluster_to_try_things_out_has_sql_and_schemas() {
     let ended = run_apart(script, folder.path());
     let said = String::from_utf8_lossy(&ended.stdout);
     assert!(ended.status.success(), "{said}{}", String::from_utf8_lossy(&ended.stderr));
-    assert!(said.contains("error: the cluster in ottla-dev runs already"), "{said}");
+    assert!(said.contains("error: the cluster in ottla-dev is already running"), "{said}");
     let services = "also     schemas on http://127.0.0.1:8081, SQL on http://127.0.0.1:8088";
     assert!(said.contains(services) && said.contains(r#"["t-value"]"#), "{said}");
 }

@@ -118,7 +118,7 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
     let runtime = Runtime::new().expect("threads");
     let producer = producer(&runtime, &node);
     let id = runtime.block_on(producer.client_instance_id(WAIT_TIMEOUT)).expect("an id");
-    node.says("does not take client metrics");
+    node.says("is not accepting client metrics");
     produce(&runtime, &producer, 1);
     runtime.block_on(producer.close(WAIT_TIMEOUT)).expect("closed");
 
@@ -135,7 +135,7 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
     // The collector has not answered yet.
     produce(&runtime, &self::producer(&runtime, &node), 1);
     stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").expect("sent");
-    node.says("takes client metrics again");
+    node.says("is accepting client metrics again");
     node.stop();
 }
 

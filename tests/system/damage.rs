@@ -130,9 +130,9 @@ fn only_a_torn_last_batch_is_truncated() {
         let spoiled = Spoiled::written(false);
         truncate_by(spoiled.files(".log").last().expect("a segment"), torn);
         let node = spoiled.restarts_with(left);
-        node.says("the end of a segment is not whole; cut off");
+        node.says("truncating incomplete or corrupt data at the end of a segment");
         if is_journaled {
-            node.says("records restored from the journal partition=spoiled-0 batches=1 ");
+            node.says("records restored from the write-ahead log partition=spoiled-0 batches=1 ");
         }
         node.kill();
         // Also tear the batch that replaced the torn one.

@@ -134,7 +134,7 @@ fn console_reads_a_large_batch_and_names_a_record_that_it_skips() {
 
     client.create_topic("mixed", 1, &[]);
     assert_eq!(produce(&mut client, "mixed", &compressed(&[1, 17 * MIB, 1])), ErrorCode::None);
-    let page = browser.await_text("/topics/mixed", "Records are left out");
+    let page = browser.await_text("/topics/mixed", "Some records were skipped");
     page.says("exceeds the configured maximum record size");
     browser.await_text("/topics/mixed/record?partition=0&offset=2", "key-2");
     assert_bounded(&node, before);

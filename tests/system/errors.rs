@@ -133,7 +133,7 @@ fn unknown_options_of_every_verb_are_one_line_and_a_hint() {
         let line = format!("{verb} --nonsense");
         assert!(assert_plain(&line, &run(OTTLA, &line), "").is_some(), "{line} has no hint");
     }
-    assert_plain("--list", &run(OTTLA, "--list"), "needs a verb");
+    assert_plain("--list", &run(OTTLA, "--list"), "needs a subcommand");
     let statement =
         Command::new(OTTLA).args(["sql", "SHOW STREAMS;"]).stdin(Stdio::null()).output();
     let hint = assert_plain("sql", &statement.expect("it starts"), "SHOW STREAMS;");
@@ -150,9 +150,9 @@ fn absent_brokers_end_every_tool_with_one_line_and_a_hint() {
     let tools = COMPLETE.map(|line| (line, spawn("ottla", line, &address)));
     for (line, output) in tools.map(|(line, tool)| (line, ended(tool))) {
         let hint = assert_plain(line, &output, &format!("no broker listens on {address}"));
-        assert!(hint.is_some_and(|hint| hint.contains("`ottla start` runs one")), "{line}");
+        assert!(hint.is_some_and(|hint| hint.contains("run `ottla start` to start one")), "{line}");
     }
-    assert_plain(name, &ended(unknown), "no address is known for no..host:9092");
+    assert_plain(name, &ended(unknown), "cannot resolve no..host:9092");
 }
 
 #[test]

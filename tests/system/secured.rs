@@ -111,7 +111,7 @@ fn every_protocol_and_kind_of_store_is_served_at_once() {
 
     // Each misconfiguration fails with a specific reason.
     for (port, properties, reason) in [
-        (9093, trusting("SSL", &other_root), "no trusted authority"),
+        (9093, trusting("SSL", &other_root), "not issued by a trusted authority"),
         (
             9095,
             trusting("SASL_SSL", &other_root) + &plain("alice", "x"),

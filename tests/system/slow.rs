@@ -71,10 +71,10 @@ fn stalled_requests_do_not_keep_others_out_of_memory() {
         .collect();
     let small = client.produce("served", &[b"value"]).expect("served");
     assert_eq!(small, Ok(0));
-    assert!(!node.output().contains("waited for memory"), "small requests wait for nobody");
+    assert!(!node.output().contains("waiting for memory"), "small requests wait for nobody");
     let value = vec![b'x'; 900_000];
     assert_eq!(client.produce("served", &[&value]).expect("served"), Ok(1));
-    node.says("while others waited for memory");
+    node.says("while other requests were waiting for memory");
     drop(stalled);
     node.stop();
 }

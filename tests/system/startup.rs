@@ -133,7 +133,7 @@ fn controller_on_a_directory_of_no_cluster_says_how_to_format_it() {
         "process.roles=controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=HOST:9093\n\
          listeners=CONTROLLER://HOST:9093\nadvertised.listeners=CONTROLLER://HOST:9093\n",
     );
-    tells(&setup.fail(), &["do not name the cluster", "ottla storage format", "--cluster-id"]);
+    tells(&setup.fail(), &["do not identify the cluster", "ottla storage format", "--cluster-id"]);
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn broker_on_a_directory_of_no_cluster_says_how_to_format_it() {
          listeners=PLAINTEXT://HOST:9092\ninter.broker.listener.name=PLAINTEXT\n\
          advertised.listeners=PLAINTEXT://HOST:9092\n",
     );
-    tells(&setup.fail(), &["do not name the cluster", "ottla storage format", "--cluster-id"]);
+    tells(&setup.fail(), &["do not identify the cluster", "ottla storage format", "--cluster-id"]);
 }
 
 /// A file of Apache's distribution with the settings `own`, and the address that replaces its `HOST`.

@@ -143,7 +143,7 @@ fn workers_that_other_machines_reach_give_away_named_files_alone() {
     );
     worker.start();
     until_true("what was there goes on", || runs(&worker, "earlier"));
-    assert!(worker.process.output().contains("would not give to a new one"));
+    assert!(worker.process.output().contains("would not allow for a new connector"));
     worker.told("PUT", "/connectors/new/config", &config("shared/lines"));
     until_true("the task runs", || runs(&worker, "new"));
     worker.told("PUT", "/connectors/earlier/config", &config("secret"));

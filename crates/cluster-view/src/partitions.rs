@@ -102,7 +102,11 @@ mod tests {
             last_known_eligible_leaders: None,
         };
         let words = outage(&partition);
-        for part in ["broker 1 is down", "broker 2 has it in a log directory", "that of broker 3"] {
+        for part in [
+            "broker 1 is down",
+            "broker 2 has it in a failed log directory",
+            "the replica on broker 3",
+        ] {
             assert!(words.contains(part), "{words}");
         }
         partition.replicas.pop();

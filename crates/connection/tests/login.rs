@@ -271,7 +271,7 @@ async fn sasl_works_over_tls_and_failures_are_reported() {
         "SSL handshake with localhost:9092 failed: Received fatal alert: certificate_required";
     assert!(error.starts_with(expected), "{error}");
     let error = ask(&broker, &all[2..]).await.expect_err("no trust").to_string();
-    assert!(error.contains("comes from no trusted authority"), "{error}");
+    assert!(error.contains("was not issued by a trusted authority"), "{error}");
 }
 
 #[tokio::test]

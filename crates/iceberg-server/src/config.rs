@@ -234,6 +234,6 @@ mod tests {
     #[test]
     fn credentials_in_a_catalog_uri_are_rejected_and_not_shown() {
         let error = read(&["iceberg.catalog.uri=https://ann:hush@c"]).err().expect("refused");
-        assert!(error.contains("no login") && !error.contains("hush"), "{error}");
+        assert!(error.contains("without credentials") && !error.contains("hush"), "{error}");
     }
 }

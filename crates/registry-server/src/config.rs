@@ -220,10 +220,10 @@ mod tests {
         assert_eq!(
             warnings,
             [
-                "debug has no effect: the log has its own levels",
-                "metadata.encoder.secret has no effect: metadata of schemas is kept as it is given; hint: keep secrets out \
+                "debug has no effect: log levels are configured separately",
+                "metadata.encoder.secret has no effect: schema metadata is stored unencrypted; hint: keep secrets out \
                  of it",
-                "unknown key mode.mutabilty is ignored; hint: did you mean mode.mutability?"
+                "unknown setting mode.mutabilty is ignored; hint: did you mean mode.mutability?"
             ]
         );
     }

@@ -402,7 +402,7 @@ mod tests {
         assert!(last.get("streamsProperties").expect("settings").to_string().contains("earliest"));
         assert_eq!(last.get("commandSequenceNumber").and_then(Json::as_i64), Some(9));
         let endless = session.run(&format!("RUN SCRIPT '{}';", file("endless.sql")), false).await;
-        assert!(endless.expect_err("no end").to_string().contains("too many scripts"));
+        assert!(endless.expect_err("no end").to_string().contains("scripts are nested too deeply"));
 
         let (url, bodies) = server(0);
         session.go_to(&format!("{url}/"));

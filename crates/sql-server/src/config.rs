@@ -326,7 +326,9 @@ mod tests {
         assert_eq!((config.service_id(), config.setting("num.stream.threads")), ("prod_", "4"));
         assert_eq!(
             warnings,
-            ["ksql.internal.listener has no effect: the other servers use listeners"]
+            [
+                "ksql.internal.listener has no effect: the other servers connect to the regular listeners"
+            ]
         );
         let registry = config.registry_properties().expect("a registry");
         for (key, value) in [
@@ -362,7 +364,7 @@ mod tests {
         .expect("valid");
         assert_eq!(
             warnings,
-            ["unknown key ksql.serivce.id is ignored; hint: did you mean ksql.service.id?"]
+            ["unknown setting ksql.serivce.id is ignored; hint: did you mean ksql.service.id?"]
         );
     }
 }

@@ -282,7 +282,7 @@ fn queries_from_earlier_releases_skip_newer_checks() {
     plan(&mut engine, &[source]);
     let wild = "CREATE STREAM b AS SELECT COALESCE(n, EXPLODE(l)) AS x FROM a;";
     let refused = engine.clone().plan(&parse(&engine, wild)).expect_err("rows for some records");
-    assert!(refused.error.message.contains("only some rows"), "{}", refused.error);
+    assert!(refused.error.message.contains("conditional arguments"), "{}", refused.error);
     let again = engine.clone().plan_again(&parse(&engine, wild)).expect("it ran before");
     let carried_out = engine.carry_out(&parse(&engine, wild), &again).expect("a query");
     assert_eq!(query(carried_out).id, "CSAS_B_0");

@@ -437,8 +437,7 @@ fn records_from_the_future_do_not_move_windows() {
     let clicks = [(click, 1), (click, 60_000), (click, 2), (click, -1)];
     assert_eq!(values(&query.expect("a query"), &clicks), [r#"{"N":1}"#, r#"{"N":2}"#]);
     let reported = reported.lock().expect("not poisoned");
-    let place =
-        "Failed to extract timestamp from row at offset 1 of clicks: the time 60000 is more than";
+    let place = "Failed to extract timestamp from row at offset 1 of clicks: the timestamp 60000 is more than";
     assert!(reported[0].starts_with(place) && reported.len() == 2, "{reported:?}");
 }
 
@@ -475,8 +474,8 @@ fn conditional_table_functions_are_rejected() {
     for (expression, refused) in [
         (format!("CASE WHEN user_id = 1 THEN {tags} ELSE 'x' END"), "used in CASE: (CASE WHEN "),
         (format!("CASE user_id WHEN 1 THEN {tags} END"), "used in CASE: (CASE USER_ID"),
-        (format!("IFNULL(page, {tags})"), "used where only some rows are wanted: IFNULL("),
-        (format!("COALESCE(page, 'x', {tags})"), "used where only some rows are wanted: COALESCE("),
+        (format!("IFNULL(page, {tags})"), "used in conditional arguments: IFNULL("),
+        (format!("COALESCE(page, 'x', {tags})"), "used in conditional arguments: COALESCE("),
         (format!("TRANSFORM(visit->tags, x => {tags})"), "used in lambdas: TRANSFORM("),
         (format!("EXPLODE(ARRAY[{tags}])"), "nested: EXPLODE("),
     ] {

@@ -107,13 +107,13 @@ async fn certificates_that_java_takes_are_taken() {
 
 #[tokio::test]
 async fn wrong_certificates_of_servers_are_refused_each_for_its_reason() {
-    let untrusted = "comes from no trusted authority";
+    let untrusted = "was not issued by a trusted authority";
     let cases = [
         ("expired.pem", "has expired"),
         ("foreign.pem", untrusted),
         ("self-signed.pem", untrusted),
         ("no-authority-1.pem", untrusted),
-        ("no-authority.pem", "is refused"),
+        ("no-authority.pem", "was rejected"),
         ("client.pem", "not meant for this use"),
         ("other-host.pem", "No subject alternative DNS name matching localhost found"),
     ];
@@ -175,9 +175,9 @@ async fn clients_are_known_by_their_certificates() {
         // the server lists.
         ("requested", Some("foreign.pem"), anonymous()),
         ("required", Some("client.pem"), alice()),
-        ("required", None, Err("has shown no certificate")),
+        ("required", None, Err("presented no certificate")),
         ("required", Some("expired.pem"), Err("has expired")),
-        ("required", Some("foreign.pem"), Err("has shown no certificate")),
+        ("required", Some("foreign.pem"), Err("presented no certificate")),
     ];
     let trusted = fixture("root.pem");
     for protocol in BOTH {
@@ -265,7 +265,7 @@ fn settings_that_are_not_supported_are_refused_by_name() {
         (
             "ssl.cipher.suites",
             "TLS_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA",
-            "TLS_RSA_WITH_AES_128_CBC_SHA is not supported; hint: TLS_AES_256_GCM_SHA384, ",
+            "TLS_RSA_WITH_AES_128_CBC_SHA is not supported; hint: use one of TLS_AES_256_GCM_SHA384, ",
         ),
         ("ssl.client.auth", "perhaps", "String must be one of: required, requested, none"),
         ("ssl.engine.factory.class", "a.B", "Java classes are not loaded"),
@@ -351,7 +351,7 @@ fn trial_handshake_reports_whether_both_sides_accept_each_other() {
         let error = server.try_with(&client("root.pem", &[])).expect_err("an unknown client");
         assert!(error.to_string().contains("no certificate"), "{error}");
         let error = server.try_with(&client("old-root.pem", &known)).expect_err("not trusted");
-        assert!(error.to_string().contains("no trusted authority"), "{error}");
+        assert!(error.to_string().contains("not issued by a trusted authority"), "{error}");
     }
 }
 

@@ -280,8 +280,11 @@ mod tests {
     fn settings_that_cannot_be_served_are_refused() {
         for (lines, expected) in [
             ("security.protocol=SSL\nssl.keystore.location=a", "owner of this certificate"),
-            ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI", "by SCRAM-SHA-512"),
-            ("ottla.console.export.enabled=false", "no such key"),
+            (
+                "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI",
+                "supports only SCRAM-SHA-512",
+            ),
+            ("ottla.console.export.enabled=false", "no such setting"),
             ("ottla.console.export.enable=no", "ottla.console.export.enable"),
             ("ottla.console.openid.url=login.example.org", "expected an issuer"),
             ("ottla.console.openid.url=https://example.org", "openid.client.id"),

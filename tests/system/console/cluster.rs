@@ -112,7 +112,7 @@ fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_rec
 
     let said = cluster.tool("cluster", &[&drain[..], &["--throttle", "1GB"]].concat());
     for expected in
-        ["Under way already: ", "100%: broker 3 holds no replica", "ottla cluster unregister"]
+        ["Already in progress: ", "100%: broker 3 holds no replica", "ottla cluster unregister"]
     {
         assert!(said.contains(expected), "{said}");
     }
@@ -132,12 +132,12 @@ fn partitions_move_from_the_console_and_a_dead_broker_is_drained() {
     browser.post("/brokers?id=2", "cordon", &[]).says("Broker 2 is cordoned");
     let plan = "/brokers?topic=orders&partitions=2&brokers=1,2";
     browser.get(plan).says("replication factor of orders (2); broker 2 is cordoned");
-    browser.post("/brokers?id=2", "uncordon", &[]).says("takes new replicas again");
+    browser.post("/brokers?id=2", "uncordon", &[]).says("accepts new replicas again");
     let html = browser.get(plan).says("orders-2 3, 1 2, 1").html.clone();
     let shown =
         html.split("name=\"shown\" value=\"").nth(1).and_then(|rest| rest.split('"').next());
     let shown = ("shown", shown.expect("a field"));
-    browser.post(plan, "move", &[("throttle", "slow")]).says("slow is no rate");
+    browser.post(plan, "move", &[("throttle", "slow")]).says("slow is not a valid rate");
     browser.post(plan, "move", &[("throttle", "1KB"), shown]).says("Started 1 move");
     browser.await_text("/brokers", "Throttled to 1.0 KB/s").says("1 move under way");
     let other = "/brokers?topic=orders&partitions=1&brokers=1,2";
@@ -249,7 +249,7 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
     let quota = [("for-user", "carol"), ("quota", "producer_byte_rate"), ("limit", "2MB")];
     admin.post("/security", "set-quota", &quota).says("user carol producer_byte_rate 2.0 MB/s");
     let quota = [("old.entity", "user=carol"), ("old.quota", "producer_byte_rate")];
-    admin.post("/security", "remove-quota", &quota).says("No client is limited");
+    admin.post("/security", "remove-quota", &quota).says("No quotas are set");
     admin.post("/security?delete=carol", "delete-user", &[]).says("Nothing was deleted");
     admin
         .post("/security?delete=carol", "delete-user", &[("confirmation", "carol")])
@@ -338,18 +338,18 @@ fn a_transaction_that_hangs_is_aborted_only_by_a_user_who_sees_all_transactional
     let page = "/transactions?topic=payments&partition=0&offset=0";
     acl("--add");
     browser.await_text("/transactions", "Describe on all transactional ids").lacks("payments-0");
-    browser.get("/").says("Could not look at open transactions").lacks("holds back");
+    browser.get("/").says("Could not check open transactions").lacks("blocks consumers");
     browser.post(page, "abort-hanging", &[]).says("TRANSACTIONAL_ID_AUTHORIZATION_FAILED");
 
     acl("--remove");
     browser.await_text("/transactions", "payments-0 0 2");
     let found = tools.run("transactions", &["find-hanging", "--topic", "payments"]).expect("ran");
     assert!(found.split_whitespace().any(|word| word == "77"), "{found}");
-    browser.get("/").says("of producer 77 holds back readers of payments-0");
+    browser.get("/").says("of producer 77 blocks consumers of payments-0");
     browser.get(page).says("discards what the transaction has written to payments-0");
     browser.post(page, "abort-hanging", &[("offset", "1")]).says("Nothing was aborted");
     browser.post(page, "abort-hanging", &[]).says("--partition 0 --start-offset 0");
-    browser.await_text("/transactions", "None hangs");
+    browser.await_text("/transactions", "No hanging transactions");
     let settings = records::at(&setup.address().to_string());
     let read = Runtime::new().expect("a runtime").block_on(records::read(&settings, "payments"));
     let values: Vec<_> = read.iter().map(|one| records::text(one.value.as_ref())).collect();

@@ -113,12 +113,12 @@ fn activity_shows_changes_and_refusals_to_users_who_may_describe_the_cluster() {
 
     let mut browser = Browser::logged_in(address(&setup), "admin");
     browser
-        .await_text("/activity", "User:alice login by PLAIN refused")
+        .await_text("/activity", "User:alice PLAIN login failed")
         .says("User:admin Topic orders create, partitions: 1")
         .says("User:admin Topic orders set retention.ms")
         .says("user carol: set a password")
-        .says("User:bob Cluster refused, lacks Describe: DescribeAcls")
-        .says("User:bob Topic bobs refused, lacks Create: create (2 times")
+        .says("User:bob Cluster denied, lacks Describe: DescribeAcls")
+        .says("User:bob Topic bobs denied, lacks Create: create (2 times")
         .says("--add --allow-principal User:bob --operation Create --topic=bobs")
         .lacks("7654321")
         .lacks("xyzzy")
@@ -130,7 +130,7 @@ fn activity_shows_changes_and_refusals_to_users_who_may_describe_the_cluster() {
     bob.create_topic("bobs").expect("allowed");
     browser.get("/activity").says("add the ACL ALLOW User:bob CREATE on Topic:LITERAL:bobs from *");
     let mut bobs = Browser::logged_in(address(&setup), "bob");
-    bobs.get("/activity").says("for users with Describe on the cluster").lacks("orders");
+    bobs.get("/activity").says("requires Describe on the cluster").lacks("orders");
     assert!(!node.output().contains("xyzzy") && !node.output().contains("plugh"));
 }
 
@@ -164,7 +164,7 @@ fn partitions_explain_an_outage_and_get_their_preferred_leaders_back() {
     cluster.restart(3);
 
     let page = "/topics/pair/partitions";
-    browser.await_text(page, "not the preferred one").says("Elect preferred leaders");
+    browser.await_text(page, "not the preferred leader").says("Elect preferred leaders");
     browser.post(page, "elect", &[]).says("Elected the preferred leader of 1 partition");
     browser.await_text(page, "0 broker 3");
     browser.await_text("/activity", "Topic pair elect leaders, partitions: 0");

@@ -107,19 +107,19 @@ fn status_says_what_it_could_not_look_at() {
     assert!(tools_of(&setup, "admin").run("status", &[]).expect("well").contains("All is well"));
     let limited = tools_of(&setup, "alice").run("status", &[]).expect("no fault");
     assert!(
-        limited.contains("could not look at disks") && !limited.contains("All is well"),
+        limited.contains("could not check disks") && !limited.contains("All is well"),
         "{limited}"
     );
     Browser::logged_in(address(&setup), "alice")
         .get("/")
-        .says("Could not look at disks")
+        .says("Could not check disks")
         .lacks("All is well");
 
     let worker = SocketAddrV4::new(*setup.address().ip(), 8083).to_string();
     let away = tools_of(&setup, "admin")
         .run("status", &["--connect", &worker])
         .expect_err("the worker is away");
-    assert!(away.contains(&format!("could not look at connectors at http://{worker}")), "{away}");
+    assert!(away.contains(&format!("could not check connectors at http://{worker}")), "{away}");
 
     node.kill();
     let (code, text) = status(&setup, &["--json"]);
@@ -184,7 +184,7 @@ fn group_of_any_id_shows_its_lag_and_is_reset_and_deleted() {
     browser
         .post(&path, "delete-offsets", &fields)
         .says("Deleted the offsets")
-        .says("It has no offsets");
+        .says("The group has no offsets");
     browser
         .get("/activity")
         .says("Group ../<img src=x> delete offsets in orders, partitions: 0, 1");

@@ -17,7 +17,7 @@ use crate::secured::CERTIFICATES;
 const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer";
 /// Prefix of the listener's OAUTHBEARER settings.
 const OF_TOKENS: &str = "listener.name.sasl_plaintext.oauthbearer";
-const NOT_BEGUN: &str = "This login is too old, or was not begun in this browser.";
+const NOT_BEGUN: &str = "This login is too old or was not started in this browser.";
 
 /// Returns a node that accepts only OAUTHBEARER and has one super user.
 fn with_tokens(super_user: &str) -> Setup {
@@ -108,7 +108,7 @@ fn users_log_in_at_the_provider_and_only_by_their_own_state_verifier_and_a_valid
     let denied = alice.visit(&provider, "alice", 600).state;
     let page = alice.come_back(&denied, "error=access_denied&error_description=%3Cb%3ENot+today");
     page.says("access_denied. <b>Not today").says("Log in at");
-    alice.log_in_at(&provider, "alice", -60).says("has expired, or the cluster refuses it");
+    alice.log_in_at(&provider, "alice", -60).says("has expired or was rejected by the cluster");
 
     let anonymous = alice.cookie.clone();
     alice.log_in_at(&provider, "alice", 600).says("alice Log out").says("No topics");
@@ -142,7 +142,7 @@ fn sessions_behind_a_proxy_end_with_their_token_unless_the_provider_renews_it() 
 
     let page = bob.await_text("/k/groups", "Log in at");
     assert!(page.html.contains("/k/login/openid?next=%2Fk%2Fgroups"), "{}", page.html);
-    node.says("login of bob was not renewed: 127.0.0.1 has refused the login: invalid_grant");
+    node.says("session of bob was not renewed: 127.0.0.1 has refused the login: invalid_grant");
     assert!(!node.output().contains("refresh-bob"));
     // Alice's first token was older than the other user's token.
     alice.post("/k/topics", "create", &[("name", "orders")]).says("alice Log out").lacks("FAILED");

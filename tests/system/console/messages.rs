@@ -106,18 +106,21 @@ fn records_are_merged_by_time_filtered_paged_and_saved() {
     browser
         .get("/topics/orders")
         .says(r#"{"id":88213441870912315,"Total":449.10,"#)
-        .says("a bar, the highest");
+        .says("per bar, peak");
     assert_eq!(all_pages(&mut browser, "/topics/orders"), Vec::from_iter((0..450).rev()));
     assert_eq!(all_pages(&mut browser, "/topics/orders?from=oldest"), Vec::from_iter(0..450));
     assert_eq!(all_pages(&mut browser, "/topics/orders?from=148&partition=1"), [445, 448]);
-    browser.get("/topics/orders?from=10m").says("No records since").says("The last came at");
+    browser
+        .get("/topics/orders?from=10m")
+        .says("No records since")
+        .says("The latest record is from");
 
     let search = |filter: &str| format!("/topics/orders?filter={}", escaped(filter));
     assert_eq!(all_pages(&mut browser, &search(CONDITION)), [400, 350, 300, 250, 200]);
     assert_eq!(all_pages(&mut browser, &search("ORDER#35 :\"at\"")), [350]);
     browser.get(&search("value.total >")).says("it ends too early").lacks("order#");
     searched(&mut browser, &search("value.totl > 1"))
-        .says("value.totl is in none of")
+        .says("value.totl was not found in")
         .says("No record matches");
     // An interrupted search resumes after its position.
     let events = browser.get(&format!(
@@ -186,7 +189,7 @@ fn aborted_records_are_hidden_unless_asked_for_and_markers_end_no_search() {
         .get("/topics/orders/record?partition=0&offset=3")
         .says("is not committed")
         .says("order#2");
-    browser.get("/topics/orders/record?partition=0&offset=2").says("transaction's marker");
+    browser.get("/topics/orders/record?partition=0&offset=2").says("transaction marker");
 }
 
 #[test]
@@ -225,8 +228,11 @@ fn partitions_of_a_dead_broker_are_named_and_no_file_lacks_them() {
     let mut browser = Browser::new(address(cluster.setup(1)));
     cluster.kill(3);
     let page = searched(&mut browser, "/topics/orders");
-    assert_eq!(numbers(&page.says("are left out: 2.").html), [4, 3, 1, 0]);
-    browser.get("/topics/orders/export?as=csv").says("would not be whole");
+    assert_eq!(
+        numbers(&page.says("Skipped partitions whose leader did not respond: 2.").html),
+        [4, 3, 1, 0]
+    );
+    browser.get("/topics/orders/export?as=csv").says("would be incomplete");
 }
 
 #[test]
@@ -249,7 +255,7 @@ fn live_goes_on_from_its_position_after_a_restart_and_tells_of_bursts() {
     let (text, position) = events_until(&setup, &resumed(&position), "order#3");
     assert_eq!(numbers(&text), [3]);
     write(&setup, orders(4..3000, now_ms()));
-    events_until(&setup, &resumed(&position), "came at once");
+    events_until(&setup, &resumed(&position), "arrived at once");
 }
 
 #[test]

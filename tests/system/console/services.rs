@@ -57,7 +57,7 @@ fn a_sink_that_fails_on_a_record_shows_it_and_runs_again_after_the_mend() {
             file.display()
         )
     };
-    browser.get("/connectors?new=").says("Keys of the plugin");
+    browser.get("/connectors?new=").says("Plugin settings");
     let refused = browser.post("/connectors?new=", "create", &[("config", &config("many", ""))]);
     is_refused(&refused).says("tasks.max: Invalid value many").says("\"tasks.max\": \"many\"");
     browser
@@ -188,7 +188,7 @@ fn statements_run_and_their_query_shows_the_record_that_it_passed_over() {
         .says(&format!("Query {id} RUNNING lag 0 to SUMS"))
         .lacks("_confluent");
     browser.get("/topics/SUMS/flow").says("from orders");
-    browser.get("/topics/orders/record?partition=0&offset=1").says("passed it over");
+    browser.get("/topics/orders/record?partition=0&offset=1").says("skipped it");
     browser.post(&page, "pause", &[]).says("PAUSED").says("Resume");
     browser.post(&page, "terminate", &[("confirmation", id)]).says("Terminated").lacks("PAUSED");
 }
@@ -271,8 +271,8 @@ fn a_record_leads_to_those_that_came_of_it_and_no_reason_quotes_masked_fields() 
     browser.await_text(&page(1), "LARGE 0, offset 1 same traceparent").lacks("LARGE 0, offset 0");
     browser.await_text(&page(2), "LARGE 0, offset 2 probably: same key");
     browser.await_text(&page(3), "In LARGE: none within a minute");
-    browser.await_text(&page(4), "neither a key nor a header traceparent");
-    browser.await_text(&page(5), "passed it over: the reason is hidden").lacks("xyzzy");
+    browser.await_text(&page(4), "neither a key nor a traceparent header");
+    browser.await_text(&page(5), "skipped it: the reason is hidden").lacks("xyzzy");
 }
 
 #[test]

@@ -20,7 +20,7 @@ fn topics_are_created_changed_and_deleted() {
     browser.post("/topics", "create", &fields).says("--create --topic orders --partitions 3");
     browser.get("/topics").says("orders 3 0 0 B 0 1 h");
     browser.get("/topics?filter=RDER").says("orders");
-    browser.get("/topics?filter=other").says("No topic has such a name");
+    browser.get("/topics?filter=other").says("No topic matches the filter");
 
     // Another user changes a setting while the form is open.
     tools
@@ -36,7 +36,7 @@ fn topics_are_created_changed_and_deleted() {
     ];
     browser
         .post("/topics/orders/config", "save", &form)
-        .says("retention.ms has its default (was 3600000)");
+        .says("retention.ms is reset to its default (was 3600000)");
     let described = tools.run("topics", &["--describe", "--topic", "orders"]).expect("described");
     assert!(described.contains("segment.ms=70000") && described.contains("max.message.bytes=5000"));
     assert!(!described.contains("retention.ms"), "{described}");

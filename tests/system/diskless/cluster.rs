@@ -127,7 +127,7 @@ fn partition_waits_for_records_that_the_store_lacks_and_then_has_two_replicas() 
     point_store(&folder, OBJECTS);
     until_true("the controller says why the partition waits", || {
         let output = |id| fs::read_to_string(cluster.setup(id).folder().join("output"));
-        (1..=3).flat_map(output).any(|text| text.contains("records that the store lacks"))
+        (1..=3).flat_map(output).any(|text| text.contains("records that are not in object storage"))
     });
     cluster.restart(killed);
     writer.goes_on();

@@ -46,13 +46,11 @@ async fn upgrade_to_share_version_2_applies_to_records_in_flight() {
 fn tool_and_log_warn_of_a_dead_letter_topic_that_cannot_work() {
     let queue = Queue::start(1);
     let warns = |topic: &str, problem: &str| {
-        let warning = format!(
-            "share group {GROUP} cannot use {topic} as its dead-letter topic, and drops the records that it gives \
-             up: {problem}"
-        );
+        let start = format!("share group {GROUP} cannot use {topic} as its dead-letter topic");
+        let warning = format!("{start} and will drop undeliverable records: {problem}");
         let printed = queue.configure(&format!("{DEAD_LETTER_TOPIC}={topic}"));
         assert!(printed.contains(&warning), "{printed}");
-        queue.node.says(&warning);
+        queue.node.says(&format!("{start}, and drops the records that it gives up on: {problem}"));
     };
     warns("jobs-dlq", "its name does not begin with");
     warns("dlq.missing", "it does not exist");

@@ -55,7 +55,7 @@ fn three_nodes_come_back_as_one_that_grows_again() {
     let host = *first.address().ip();
     let refused =
         run(&first, &["--from", &url, "--config", &lost.file(1)]).expect_err("three voters");
-    has(&refused, &["a restore makes a single node"]);
+    has(&refused, &["a restore creates a single node"]);
     let listeners = format!("listeners=PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093");
     let own = [&listeners, "node.id=7", "controller.listener.names=CONTROLLER", "log.dirs=one,two"];
     let own = own.into_iter().chain(QUICK.lines()).flat_map(|line| ["--override", line]);

@@ -74,13 +74,13 @@ fn second_cluster_is_rejected_without_images_and_with_the_same_cluster_id() {
     let owner = node(NO_SNAPSHOTS);
     owner.start().stop();
     let second = node(NO_SNAPSHOTS).set(URL, url(&folder(&owner)));
-    has(&second.fail().output, &["and this is cluster"]);
+    has(&second.fail().output, &["but this is cluster"]);
 
     fs::remove_dir_all(&second.data).expect("removed");
     fs::create_dir(&second.data).expect("a directory");
     fs::copy(owner.data.join("meta.properties"), second.data.join("meta.properties"))
         .expect("copied");
-    has(&second.fail().output, &["another history"]);
+    has(&second.fail().output, &["a different history"]);
 }
 
 #[test]

@@ -72,7 +72,7 @@ fn restore_names_what_is_wrong_and_can_be_run_again() {
     has(&restore(&setup, &[]).expect_err("no manifest"), &[&tiered, "has lost its manifest"]);
     manifests.iter().for_each(|path| fs::rename(aside(path), path).expect("moved"));
     // The last restore stopped halfway, as if it had been killed.
-    has(&setup.fail().output, &["a restore into it has not ended"]);
+    has(&setup.fail().output, &["a restore into it has not finished"]);
     let segments = root.join(format!("{TOPIC}-{tiered}"));
     let second = chosen(&segments, |name, _| name.starts_with(&format!("0/{:020}", 20)));
     let records = second
@@ -96,12 +96,12 @@ fn nodes_of_other_histories_leave_a_store_alone() {
     let key = "ottla.remote.storage.url";
     let before = objects(&root);
     let new = node("").set(key, url(&root));
-    has(&new.fail().output, &["and this is cluster", "ottla storage restore --from"]);
+    has(&new.fail().output, &["but this is cluster", "ottla storage restore --from"]);
     // The same cluster id, without the metadata.
     fs::remove_dir_all(&new.data).expect("removed");
     fs::create_dir(&new.data).expect("a directory");
     fs::copy(lost.data.join("meta.properties"), new.data.join("meta.properties")).expect("copied");
-    has(&new.fail().output, &["another history", "ottla storage restore --from"]);
+    has(&new.fail().output, &["a different history", "ottla storage restore --from"]);
     // A node that has its own topics does start.
     let own = new.set(key, url(&root.with_file_name("other")));
     let running = own.start();

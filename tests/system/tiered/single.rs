@@ -206,5 +206,5 @@ fn keys_of_aivens_plug_in_name_the_store() {
     assert!(objects.iter().all(|key| key.starts_with("clusters/east-archive-")), "{objects:#?}");
     assert!(node.stop().output.contains("rsm.config.chunk.size"));
     let output = setup.set("rsm.config.encryption.enabled", true).fail().output;
-    assert!(output.contains("rsm.config.encryption.enabled=true is not served"), "{output}");
+    assert!(output.contains("rsm.config.encryption.enabled=true is not supported"), "{output}");
 }

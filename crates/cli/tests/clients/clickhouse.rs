@@ -150,7 +150,7 @@ fn rows_arrive_over_crashes_bad_records_and_changed_tables() {
         format!("{BASIC}\nssl=false\nport={}\ntopics=rows\n{DEAD_LETTERS}", house.server.port);
     platform.configure("rows", &clear);
     let dead = platform.read("dead", |records| records.len() >= bad.len());
-    let reasons = ["Cannot parse", "outside the range", "Unknown element", "no struct"];
+    let reasons = ["Cannot parse", "outside the range", "Unknown element", "must be a struct"];
     for (letter, reason) in dead.iter().zip(reasons) {
         assert!(headers(letter).contains(reason), "{reason}: {}", headers(letter));
     }

@@ -223,7 +223,7 @@ fn sinks_publish_all_but_bad_records_when_worker_and_server_are_killed() {
     platform.configure("t", &sink);
     let dead = platform.read("dead", |records| records.len() >= 2);
     assert!(headers(&dead[0]).contains("may be too large"), "{dead:?}");
-    assert!(headers(&dead[1]).contains("a text or bytes"), "{dead:?}");
+    assert!(headers(&dead[1]).contains("a string or bytes"), "{dead:?}");
     // The subscriber exits only once it has every message. With its own timeout, it would
     // acknowledge messages without printing them.
     let arrive = |server: &Mosquitto, count: u32| {

@@ -332,7 +332,7 @@ async fn settings_are_removed_by_null_and_answered_whole() {
     let node = Node::start();
     let registry = Registry::start(&node, &[]).expect("started");
     let logical = r#"{"compatibilityPolicy":"logical"}"#;
-    let refused = r#"422 {"error_code":42203,"message":"The compatibility policy LOGICAL is not served. Set compatibilityPolicy to STRICT or LENIENT."}"#;
+    let refused = r#"422 {"error_code":42203,"message":"The compatibility policy LOGICAL is not supported. Set compatibilityPolicy to STRICT or LENIENT."}"#;
     registry
         .check(&[
             ("POST", "/subjects/t/versions", r#"{"schema":"\"int\""}"#, r#"200 … {"id":1}"#),

@@ -248,7 +248,7 @@ async fn rejections_are_reported_immediately_with_their_reason() {
             login("SCRAM-SHA-256", "scram.ScramLoginModule", "username=\"bob\" password=\"bob's\""),
             "enabled mechanisms are [",
         ),
-        (&node.encrypted, strange, "comes from no trusted authority"),
+        (&node.encrypted, strange, "was not issued by a trusted authority"),
         (&node.elsewhere, trusting(), "127.0.0.1"),
         (&node.both, both("wrong"), "Authentication failed: Invalid username or password"),
         (&node.both, both("secret").into_iter().take(5).collect(), "certificate_required"),

@@ -328,7 +328,7 @@ mod tests {
             (
                 "key.serializer",
                 "LongSerializer",
-                Some(without_effect("key.serializer", "keys are bytes here")),
+                Some(without_effect("key.serializer", "this client treats keys as bytes")),
             ),
             ("metrics.recording.level", "info", None),
             (

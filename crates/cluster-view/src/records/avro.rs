@@ -163,6 +163,6 @@ mod tests {
     fn nothing_is_dropped_or_rounded() {
         let refusal = |text| both_ways(text).expect_err(text);
         assert!(refusal(r#"{"id":1,"total":null,"tax":0,"note":[]}"#).contains("no field note"));
-        assert!(refusal(r#"{"id":1,"total":0.125,"tax":0}"#).contains("2 digits after the point"));
+        assert!(refusal(r#"{"id":1,"total":0.125,"tax":0}"#).contains("with scale 2"));
     }
 }

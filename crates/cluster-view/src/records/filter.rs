@@ -199,12 +199,12 @@ mod tests {
             ("value.total >", "ends too early"),
             ("value.total > 1 value.paid", "near 'value.paid'"),
             ("value.total == 1", "near '='"),
-            ("value.country = 'AT", "has no end"),
+            ("value.country = 'AT", "is not terminated"),
             ("value.country = \"AT\"", "single quotes"),
             ("total > 200", "total is unknown"),
             ("valeu.total>200", "valeu.total is unknown"),
             ("value.gift = null", "IS NULL"),
-            ("value.paid limit 1", "behind WHERE"),
+            ("value.paid limit 1", "after WHERE"),
             ("value.paid; select * from a where b", "semicolon"),
             ("lpad(key, 2000000000, 'a') = 'a'", "no function LPAD"),
             ("cast(key as decimal(2000, 1999)) > 1", "precision"),
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn parts_that_cannot_hold_are_named() {
         for (condition, expected) in [
-            ("value.totl > 200", "value.totl is in none of 1 record"),
+            ("value.totl > 200", "value.totl was not found in 1 record"),
             ("value.country > 200", "Cannot compare"),
             ("value.country", "neither true nor false"),
             ("timestamp > 'yesterday'", "yesterday"),

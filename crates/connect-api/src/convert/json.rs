@@ -793,6 +793,6 @@ mod tests {
             1,
         );
         let refused = converter.to_value("t", Some(&Bytes::from(alone))).expect_err("no struct N");
-        assert!(refused.message.contains("not around it"), "{refused}");
+        assert!(refused.message.contains("does not enclose it"), "{refused}");
     }
 }

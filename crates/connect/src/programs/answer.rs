@@ -98,7 +98,7 @@ mod tests {
         for script in ["sleep 60", "cat > /dev/null; sleep 60 & wait"] {
             let error = answer(script).expect_err("it hangs");
             let is_told = error.is_retriable() && error.message.contains("hint: run `");
-            assert!(is_told && error.message.contains("no answer to `tasks`"), "{error}");
+            assert!(is_told && error.message.contains("did not respond to `tasks`"), "{error}");
         }
         assert!(begun.elapsed() < Duration::from_secs(30), "it waited for their end");
         assert_eq!(answer("echo; echo '{}'").as_deref(), Ok("{}"), "it need not read");

@@ -280,8 +280,8 @@ mod tests {
         let long = "xyzzy".repeat(20_000);
         for (key, value, reason) in [
             ("mqtt.qos", "3", "from 0 to 2"),
-            ("mqtt.topics", "a/#/b", "whole last one"),
-            ("mqtt.topics", "a+", "whole level"),
+            ("mqtt.topics", "a/#/b", "entire last level"),
+            ("mqtt.topics", "a+", "entire topic level"),
             (SERVERS, "ws://a", "WebSockets"),
             (SERVERS, "tcp://ann:xyzzy@a", "mqtt.username"),
             ("mqtt.ssl.trust.store.path", "store", "clear text"),

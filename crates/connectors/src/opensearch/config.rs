@@ -241,12 +241,16 @@ mod tests {
             (
                 Vendor::Confluent,
                 &[("connection.url", "http://u:xyzzy@a.invalid")][..],
-                "has a login",
+                "must not contain credentials",
             ),
-            (Vendor::Confluent, &[("connection.url", "ftp://a.invalid")][..], "no URL"),
-            (Vendor::Confluent, &[("connection.url", "http://a b")][..], "no URL"),
+            (Vendor::Confluent, &[("connection.url", "ftp://a.invalid")][..], "expected a URL"),
+            (Vendor::Confluent, &[("connection.url", "http://a b")][..], "expected a URL"),
             (Vendor::Aiven, &[("aws.region", "r")][..], "aws.region"),
-            (Vendor::Aiven, &[stream, ("index.write.method", "upsert")][..], "no upsert"),
+            (
+                Vendor::Aiven,
+                &[stream, ("index.write.method", "upsert")][..],
+                "upsert cannot be used",
+            ),
             (Vendor::Aiven, &[stream, delete][..], "can't be delete"),
             (Vendor::Aiven, &[("routing.type", "value")][..], "value.path"),
         ] {

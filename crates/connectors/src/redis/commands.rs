@@ -270,10 +270,10 @@ mod tests {
             assert_eq!(words(settings, key, value), expected, "{settings}");
         }
         for (settings, key, value, reason) in [
-            ("type=HASH", Value::Null, row(), "other than null"),
-            ("type=STRING", text("k"), row(), "a text or bytes"),
+            ("type=HASH", Value::Null, row(), "non-null"),
+            ("type=STRING", text("k"), row(), "a string or bytes"),
             ("type=TIMESERIES", text("k"), Value::Int64(1), "milliseconds"),
-            ("", Value::Null, Value::Map(Vec::new()), "a field that is not null"),
+            ("", Value::Null, Value::Map(Vec::new()), "at least one field that is not null"),
             ("type=SET command=SET", text("k"), text("v"), "contradict"),
             ("cluster=true multiexec=true", text("k"), row(), "one slot"),
         ] {

@@ -203,7 +203,7 @@ mod tests {
     #[test]
     fn invalid_json_lines_are_reported_with_a_hint() {
         let told = |text: &str| not_json(text).unwrap_or_default();
-        assert_eq!(told("red"), "not JSON: red; a text needs quotes");
+        assert_eq!(told("red"), "not JSON: red; a JSON string needs quotes");
         assert!(told("{\"a\": ").starts_with("not JSON: {\"a\": ; EOF while parsing"));
         assert_eq!(told("\"red\""), "");
         assert!(told(&"x".repeat(200)).len() < 150);

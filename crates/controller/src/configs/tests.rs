@@ -159,7 +159,7 @@ fn refused_changes_have_kafkas_messages() {
             (GROUP, "g"),
             ("share.ordering", Some("key"), 0),
             40,
-            "share.ordering cannot be set: broker 1 would ignore it. Every registered broker must run a release of Ottla that has this key.",
+            "share.ordering cannot be set: broker 1 would ignore it. Every registered broker must run a release of Ottla that supports this setting.",
         ),
         (
             (GROUP, "g"),

@@ -361,7 +361,7 @@ mod tests {
         ("authorizer.class.name=com.example.Guard", Some("com.example.Guard is a Java class")),
         (
             "create.topic.policy.class.name=com.example.Policy",
-            Some("ACLs say who may create topics"),
+            Some("use ACLs to control who can create topics"),
         ),
         ("client.quota.callback.class=", None),
         ("super.users=User:a; User:CN=b,O=c;", None),

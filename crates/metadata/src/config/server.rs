@@ -308,7 +308,7 @@ mod tests {
     fn effective_values_are_canonical_and_originals_are_kept() {
         let file = "num.partitions=+03  \nauto.create.topics.enable=FALSE \nlog.dirs=/a , /b,/a\n";
         let (config, notices) = ServerConfig::new(parse(file)).expect("valid");
-        let warning = "log.dirs has items twice, which count once: log.dirs=/a,/b";
+        let warning = "log.dirs contains duplicate items, which are ignored: log.dirs=/a,/b";
         assert!(notices.contains(&Notice::Warn(warning.to_owned())), "{notices:?}");
         assert_eq!((config.text("num.partitions"), config.whole("num.partitions")), (Some("3"), 3));
         assert!(!config.flag("auto.create.topics.enable"));

@@ -107,7 +107,7 @@ mod tests {
         for (record, reason) in [
             (broker("INTERNAL", 1), None),
             (broker("PLAINTEXT", 1), Some("broker 2 has no listener INTERNAL")),
-            (broker("INTERNAL", 0), Some("another security protocol than SSL")),
+            (broker("INTERNAL", 0), Some("a security protocol other than SSL")),
             (MetadataRecord::AccessControlEntry(acl), Some("1 ACLs")),
             (MetadataRecord::FeatureLevel(level), Some("metadata.version is 1000")),
         ] {

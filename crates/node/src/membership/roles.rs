@@ -185,12 +185,12 @@ mod tests {
     #[test]
     fn controllers_that_cannot_meet_are_refused() {
         for (lines, expected) in [
-            ("controller.quorum.bootstrap.servers=a:1,b:1", "no listener"),
-            ("controller.quorum.voters=1@a:1,2@b:1", "no listener"),
+            ("controller.quorum.bootstrap.servers=a:1,b:1", "no controller listener"),
+            ("controller.quorum.voters=1@a:1,2@b:1", "no controller listener"),
             (
                 "listeners=PLAINTEXT://:1,C://:2\ncontroller.listener.names=C\n\
                  controller.quorum.voters=2@a:1,3@b:1",
-                "does not name node 1",
+                "does not include node 1",
             ),
         ] {
             let refused = membership(lines).expect_err(lines);

@@ -306,7 +306,7 @@ mod tests {
             ),
             ("listeners=PLAINTEXT://h:1\nadvertised.listeners=SSL://a:1", "is not in listeners"),
             ("inter.broker.listener.name=X", "is not in listeners"),
-            ("listeners=C://h:1\ncontroller.listener.names=C", "names no listener for the broker"),
+            ("listeners=C://h:1\ncontroller.listener.names=C", "has no listener for the broker"),
         ];
         for (file, detail) in cases {
             let error = endpoints(file).expect_err(file);

@@ -193,7 +193,7 @@ mod tests {
             ("ottla.remote.storage.url=ftp://a", Some("s3://BUCKET/PREFIX")),
             ("rsm.config.encryption.enabled=TRUE", Some("neither encrypts")),
             ("rsm.config.segment.format=iceberg", Some("Kafka's format")),
-            ("rsm.config.storage.aws.access.key.id=a", Some("are set together")),
+            ("rsm.config.storage.aws.access.key.id=a", Some("must be set together")),
             ("remote.log.metadata.manager.class.name=com.example.Table", Some("would be lost")),
             ("log.local.retention.ms=-1", Some("Value must not be -1")),
             ("rlmm.config.remote.log.metadata.topic.num.partitions=0", Some("Invalid value 0")),

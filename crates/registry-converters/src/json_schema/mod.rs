@@ -190,7 +190,7 @@ mod tests {
             schema.fields.iter().map(|field| (field.schema.kind, field.schema.optional)).collect();
         assert_eq!(kinds, [(Kind::Int64, true), (Kind::Struct, false), (Kind::Struct, false)]);
         let endless = r##"{"type":"array","items":{"$ref":"#"}}"##;
-        assert!(understand(endless).expect_err("no object").message.contains("holds itself"));
+        assert!(understand(endless).expect_err("no object").message.contains("is recursive"));
     }
 
     #[test]

@@ -161,7 +161,7 @@ impl LeaderTask {
         let leader_epoch = self.duty.leader_epoch;
         let log_end = self.log.with_log(|log| log.log_end_offset());
         if next != Phase::Switching {
-            tracing::info!(%partition, leader_epoch, log_end, "partition recovered from object storage");
+            tracing::info!(%partition, leader_epoch, log_end, "partition taken over from the store");
         }
         Ok(())
     }

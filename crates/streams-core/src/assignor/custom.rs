@@ -148,6 +148,6 @@ mod tests {
         assert!(assignment.members["1"].partitions.is_empty());
         assert_eq!(assignment.members["2"].partitions.len(), 3);
         let error = assigned(vec![TaskId::new(0, 1)]).expect_err("a task is missing");
-        assert!(error.message().contains("task 0_1 has no process"), "{error}");
+        assert!(error.message().contains("task 0_1 is not assigned to any process"), "{error}");
     }
 }

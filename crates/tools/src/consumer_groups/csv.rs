@@ -234,8 +234,8 @@ mod tests {
             ("g,alpha,0,", "line 1, column 11: \"\" is not an offset"),
             ("g,\"alpha,0,3", "line 1, column 3: the quote is not closed"),
             ("", "line 1, column 1: the file has no offsets"),
-            ("topic,partition,offset\nalpha,0,3", "line 1, column 1: remove the title row"),
-            ("Offsets of May\nalpha,0,3", "line 1, column 1: remove the title row"),
+            ("topic,partition,offset\nalpha,0,3", "line 1, column 1: remove the header row"),
+            ("Offsets of May\nalpha,0,3", "line 1, column 1: remove the header row"),
             (
                 "alpha;0;3",
                 "line 1, column 1: semicolons separate the columns; save the file with commas",

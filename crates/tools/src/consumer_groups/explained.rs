@@ -189,7 +189,7 @@ mod tests {
         };
         assert_eq!(
             rebalances("g", &explanation),
-            "\nRebalances of consumer group 'g' since 2023-11-14T22:13:20.000Z, when its coordinator was loaded, the latest last:\n\
+            "\nRebalances of consumer group 'g' since 2023-11-14T22:13:20.000Z, when its coordinator was loaded, oldest first:\n\
              GROUP           GENERATION BEGAN                    TOOK-MS    STATE      #MEMBERS   CAUSE           CONSUMER-ID     CLIENT          REASON\n\
              g               3          2023-11-14T22:13:20.000Z 250        completed  2          -               -               -\n\
              g               -          2023-11-14T22:13:20.000Z -          under way  -          member-left     a               a/10.0.0.1      bye [2J\n\

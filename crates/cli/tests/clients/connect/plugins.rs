@@ -109,7 +109,7 @@ fn a_program_that_does_not_divide_its_work_in_time_is_told() {
     let worker = Worker::start(&node, folder.path(), &[&setting], &[]);
     let config = r#"{"connector.class":"Hanging"}"#;
     let (status, answer) = worker.send("PUT", "/connectors/hanging/config", Some(config));
-    assert!(status == 500 && answer.contains("no answer to `tasks`"), "{status} {answer}");
+    assert!(status == 500 && answer.contains("did not respond to `tasks`"), "{status} {answer}");
     assert!(answer.contains("hint: run `"), "{answer}");
     assert_eq!(worker.send("GET", "/connectors", None).1, "[]", "nothing has changed");
     worker.stop();

@@ -89,9 +89,12 @@ fn quick_starts_of_both_sinks_work_as_pasted() {
         (json!({"connector.class": "HttpSink"}), "More than one connector matches alias HttpSink."),
         (json!({"connector.class": "HttpSinkConnector"}), "name='io.aiven.kafka.connect.http."),
         (json!({"connector.class": "HttpSinkConnector"}), "name='io.confluent.connect.http."),
-        (json!({"regex.patterns": "xyzzy"}), "regex.patterns: bodies are changed by transforms"),
-        (json!({"http.api.url": server.url("${key}")}), "in path and query alone"),
-        (json!({"http.api.url": server.url("").replace("//", "//u:xyzzy@")}), "keys of their own"),
+        (
+            json!({"regex.patterns": "xyzzy"}),
+            "regex.patterns: use transforms, batch.prefix and batch.suffix",
+        ),
+        (json!({"http.api.url": server.url("${key}")}), "only in the path and query"),
+        (json!({"http.api.url": server.url("").replace("//", "//u:xyzzy@")}), "their own settings"),
     ] {
         let (status, answer) = platform.try_create("refused", &with(&of_confluent, more));
         assert!(status == 400 && answer.contains(words) && !answer.contains("xyzzy"), "{answer}");

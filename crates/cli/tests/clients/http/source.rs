@@ -118,7 +118,7 @@ fn the_example_for_jira_works_as_pasted_and_a_bad_element_follows_the_tolerance(
         assert_eq!(request.header("accept"), "application/json");
     }
     let status = platform.status("strict", "RUNNING,FAILED");
-    assert!(status.contains("element 1 of the answer has the timestamp yesterday"), "{status}");
+    assert!(status.contains("element 1 of the response has the timestamp yesterday"), "{status}");
     for topic in ["topic", "tolerant"] {
         let records = payloads(&platform.values(topic, 1));
         assert_eq!((records.len(), &records[0]["key"]), (1, &json!("10002")));

@@ -26,7 +26,7 @@ async fn topics_named_internal_are_replicated_and_only_ignored_keys_get_warnings
     let log = maker.stop();
     let warnings: Vec<&str> = log
         .lines()
-        .filter(|line| line.contains("ignored") || line.contains("unknown key"))
+        .filter(|line| line.contains("ignored") || line.contains("unknown setting"))
         .collect();
     assert!(matches!(warnings[..], [only] if only.contains("hint: use topics.exclude")), "{log}");
 }

@@ -130,7 +130,7 @@ async fn gaps_and_tables_that_were_added_are_noticed() {
     let worker = Worker::start(&node, folder.path(), &[], &[&source("public.a,public.b,public.o")]);
     let status = worker.wait_for_states("source", "RUNNING,FAILED");
     assert!(
-        status.contains("was made anew") && status.contains("snapshot.mode=when_needed"),
+        status.contains("was recreated") && status.contains("snapshot.mode=when_needed"),
         "{status}"
     );
 }

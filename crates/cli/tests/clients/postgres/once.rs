@@ -87,7 +87,8 @@ fn a_second_reader_of_a_slot_gets_an_error() {
     assert_eq!(status, 201, "{answer}");
     let status = worker.wait_for_states("second", "RUNNING,FAILED");
     assert!(
-        status.contains("reads from the replication slot debezium") && status.contains("slot.name"),
+        status.contains("is reading from the replication slot debezium")
+            && status.contains("slot.name"),
         "{status}"
     );
     // The connector failed before it took a snapshot.

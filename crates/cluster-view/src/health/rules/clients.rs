@@ -196,7 +196,7 @@ mod tests {
         }
         assert_eq!(
             lines(&facts),
-            ["look client bob is held back by a quota: it is above its producer_byte_rate"]
+            ["look client bob is throttled by a quota: it exceeds its producer_byte_rate"]
         );
     }
 
@@ -217,7 +217,7 @@ mod tests {
             event("a", 10, NOW_MS),
             event("c", 99, 0),
         ];
-        let expected = "look client a was refused 25 times: the last was Produce on t";
+        let expected = "look client a was denied 25 times: the last was Produce on t";
         assert_eq!(lines(&Facts { events, ..cluster(1) }), [expected]);
     }
 }

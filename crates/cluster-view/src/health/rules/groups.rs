@@ -286,7 +286,7 @@ mod tests {
     #[test]
     fn group_is_reported_after_five_minutes_of_lag_growth() {
         let expected =
-            "behind group g falls back by 40/s: 100/s are written to t-0, 60/s read by app";
+            "behind group g is falling behind by 40/s: 100/s are written to t-0, 60/s read by app";
         assert_eq!(lines(&reading(12_000, 60.0)), [expected]);
         assert!(lines(&reading(11_000, 60.0)).is_empty());
         assert!(lines(&reading(1_000_000, 150.0)).is_empty(), "it catches up");
@@ -302,7 +302,9 @@ mod tests {
             lines(&abandoned(1_000_000, 0.5))[0]
                 .starts_with("look group g has no members while 100/s")
         );
-        assert!(lines(&abandoned(9, 6.5))[0].starts_with("soon group g loses its offsets in 12 h"));
+        assert!(
+            lines(&abandoned(9, 6.5))[0].starts_with("soon group g will lose its offsets in 12 h")
+        );
         assert!(lines(&abandoned(0, 6.5))[0].starts_with("look"));
         let mut facts = abandoned(9, 6.5);
         facts.groups[0].id = "console-consumer-17".to_owned();

@@ -194,7 +194,7 @@ pub(super) fn idle_keys(facts: &Facts) -> Vec<Finding> {
                 urgency: Urgency::Look,
                 rule: "idle-keys",
                 subject: Subject::Broker(*id),
-                summary: format!("ignores {} in its configuration", counted(keys.len(), "key")),
+                summary: format!("ignores {} in its configuration", counted(keys.len(), "setting")),
                 cause: listed(keys),
                 stake: "the node may not do what the file suggests".to_owned(),
                 next_step:
@@ -237,10 +237,7 @@ mod tests {
                 && lines(&facts)[0].ends_with("controller 2, 3")
         );
         facts.quorum = Some(Err("timeout".to_owned()));
-        assert_eq!(
-            lines(&facts),
-            ["now quorum of controllers has no majority that answers: timeout"]
-        );
+        assert_eq!(lines(&facts), ["now quorum of controllers has no majority available: timeout"]);
     }
 
     #[test]
@@ -277,7 +274,7 @@ mod tests {
         assert!(with_room(2_000_000_000, 1_000_000_000).is_empty());
         assert!(
             with_room(2_000_000_000, 4_000_000_000)[0]
-                .starts_with("soon broker 1 fills its disk in 12 h")
+                .starts_with("soon broker 1 will fill its disk in 12 h")
         );
         assert_eq!(with_room(5000, 0), ["now broker 1 has a full disk: 5.0 KB of 1.0 TB are free"]);
         let mut facts = cluster(1);
@@ -320,9 +317,9 @@ mod tests {
         node(&mut facts, 1).report =
             Some(NodeReport { certificates, idle_keys, ..NodeReport::default() });
         let expected = [
-            "now broker 1 has a certificate that has expired: it is that of listener SSL",
-            "soon broker 1 has a certificate that expires in 3 d: it is that of listener SSL",
-            "look broker 1 has 1 key without effect in its configuration: num.io.threads",
+            "now broker 1 has a certificate that has expired: the certificate belongs to listener SSL",
+            "soon broker 1 has a certificate that expires in 3 d: the certificate belongs to listener SSL",
+            "look broker 1 ignores 1 setting in its configuration: num.io.threads",
         ];
         assert_eq!(lines(&facts), expected);
     }

@@ -156,10 +156,13 @@ mod tests {
         topic(&mut facts, "enough", &[1, 2, 3], &[1, 2]);
         facts.min_in_sync = [("short".to_owned(), 2), ("enough".to_owned(), 2)].into();
         let lines = lines(&facts);
-        assert_eq!(lines[0], "now topic lost has 1 partition without a leader: broker 3 is away");
+        assert_eq!(
+            lines[0],
+            "now topic lost has 1 partition without a leader: broker 3 is unavailable"
+        );
         assert_eq!(
             lines[1],
-            "now topic short has 1 partition short of min.insync.replicas: broker 3 is not in sync"
+            "now topic short has 1 partition below min.insync.replicas: broker 3 is not in sync"
         );
         assert!(
             lines[2].starts_with("behind broker 3 is fenced") && lines[3].starts_with("look"),

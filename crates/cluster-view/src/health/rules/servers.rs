@@ -121,7 +121,7 @@ mod tests {
         let passed = SkippedRecords { count: 2, reason: "no JSON".to_owned(), record: None };
         let queries = vec![failed, query("B", "RUNNING"), query("C", "PAUSED")];
         let facts = Facts { queries, passed_over: [("B".to_owned(), passed)].into(), ..cluster(1) };
-        let look = "look query B has passed over 2 records within the last hour: no JSON";
+        let look = "look query B has skipped 2 records within the last hour: no JSON";
         assert_eq!(lines(&facts), ["failed query A has failed: no topic", look]);
     }
 }

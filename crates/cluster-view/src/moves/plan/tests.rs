@@ -54,7 +54,7 @@ fn a_disk_that_would_be_full_is_refused() {
     let mut placement = cluster(&[""; 2], &[("t", &[&[2], &[2]])]);
     directory(&mut placement, 1).usable_bytes = Some(150);
     let refusal = Plan::drain(&placement, 2).expect_err("no room");
-    assert_eq!(refusal.to_string(), "broker 1 would get 200 B, and has 150 B free");
+    assert_eq!(refusal.to_string(), "broker 1 would receive 200 B but has only 150 B free");
 }
 
 #[test]

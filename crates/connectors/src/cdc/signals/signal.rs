@@ -255,17 +255,17 @@ mod tests {
             (r#"["\"s\".\"My.Table\""]"#, "s.My.Table:"),
             (r#"["s.a."], "additional-condition": "n > 1""#, "s.a1:n > 1 s.a2:n > 1"),
             (filtered("s.b", "(n = ':)')").as_str(), "s.b:(n = ':)')"),
-            (filtered("s.a1", "n > 1").as_str(), "none of its tables"),
+            (filtered("s.a1", "n > 1").as_str(), "none of the requested tables"),
             (filtered("s.b", "n > 1; SELECT 1").as_str(), "semicolon"),
             (filtered("s.b", "n > 1) OR (true").as_str(), "parentheses"),
             (filtered("s.b", "").as_str(), "lacks"),
-            (r#"["s.b"], "type": "blocking""#, "blocking are not served"),
+            (r#"["s.b"], "type": "blocking""#, "blocking are not supported"),
             (r#"["s.c"]"#, "no table"),
-            (r#"["s.("]"#, "no regular expression"),
-            (r#""s.b""#, "no array"),
-            ("[1]", "no text"),
+            (r#"["s.("]"#, "not a valid regular expression"),
+            (r#""s.b""#, "not an array"),
+            ("[1]", "not a string"),
             ("[]", "names no"),
-            ("[", "no JSON"),
+            ("[", "not valid JSON"),
         ] {
             let data = format!(r#"{{"data-collections": {rest}}}"#);
             let record = format!(r#"{{"type": "execute-snapshot", "data": {data}}}"#);
@@ -274,7 +274,7 @@ mod tests {
                 assert!(outcome.contains(expected), "{data}: {outcome}");
             }
         }
-        assert!(asked(Signal::of_row("1", "snapshot", "")).contains("is none of"));
+        assert!(asked(Signal::of_row("1", "snapshot", "")).contains("is not one of"));
         assert!(asked(Signal::of_record(b"{}", 0)).contains("no type"));
     }
 }

@@ -239,7 +239,7 @@ mod tests {
             ("mongodb://ann:xyzzy@h/?srvMaxHosts=1", "need mongodb+srv"),
             ("mongodb://ann:xyzzy@h/?authMechanism=PLAIN", "SCRAM"),
             ("mongodb://ann:xyzzy@h/?w=0", "lost"),
-            ("mongodb://h/?xyzzy=1", "not served"),
+            ("mongodb://h/?xyzzy=1", "not supported"),
             ("mongodb://ann:12/xyzzy@h", "Expected"),
             ("mongodb://ann:xyzzy", "Expected"),
             ("mongodb://xyzzy@h", "Expected"),

@@ -51,7 +51,12 @@ impl Reader {
             self.forget_definitions();
         }
         let Position { file, pos, .. } = &position;
-        tracing::info!(connector = self.config.cdc.name, file, pos, "initial snapshot started");
+        tracing::info!(
+            connector = self.config.cdc.name,
+            file,
+            pos,
+            "initial snapshot: copy of all tables begins"
+        );
         let mut changes = self.follow(statements);
         self.correct_snapshot_labels(queries, &mut changes).await?;
         self.record(&changes, &position).await?;

@@ -113,7 +113,7 @@ impl Reader {
             self.list_tables(queries).await?;
             self.lock(queries).await?;
             let at = position.copied.unwrap_or(position.lsn);
-            tracing::info!(connector = self.config.cdc.name, %at, "initial snapshot started");
+            tracing::info!(connector = self.config.cdc.name, %at, "initial snapshot: copy of all tables begins");
             self.position = Some(position.clone());
             let copied = self.copy(queries, &position).await;
             self.snapshot_failures.check(copied)?;

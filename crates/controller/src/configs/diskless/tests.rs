@@ -72,9 +72,9 @@ fn keys_need_a_store_on_every_node() {
 fn keys_are_refused_where_they_would_not_work() {
     let mut lab = TestController::with_store(&[1], true);
     for name in INTERNAL_TOPICS {
-        assert!(create(&mut lab, name, 1, &[ON]).contains("the brokers' own topics"));
+        assert!(create(&mut lab, name, 1, &[ON]).contains("writes to internal topics"));
     }
-    assert!(create(&mut lab, SEGMENTS_TOPIC, 1, &[SNAPSHOTS]).contains("Leave the key unset"));
+    assert!(create(&mut lab, SEGMENTS_TOPIC, 1, &[SNAPSHOTS]).contains("Leave the setting unset"));
     assert_eq!(create(&mut lab, "__consumer_offsets", 1, &[SNAPSHOTS]), "");
     assert_eq!(create(&mut lab, "t", 1, &[ON, ("cleanup.policy", "compact")]), "");
     assert!(replace(&mut lab, &[ON, (SNAPSHOT_ENABLE, "false")]).contains("cannot be combined"));

@@ -411,7 +411,7 @@ mod tests {
         // A newer version means that the plan's unknown fields must not be ignored.
         let later = Json::parse_exact(r#"{"version":3,"source":{}}"#).expect("JSON");
         let refusal = StatementPlan::from_json(&later).expect_err("a later version");
-        assert_eq!(refusal, "its version is 3, known are those up to 2");
+        assert_eq!(refusal, "its version is 3, but the highest supported version is 2");
         assert!(StatementPlan::from_json(&Json::Null).is_err());
     }
 }

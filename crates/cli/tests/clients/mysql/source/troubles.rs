@@ -32,7 +32,7 @@ async fn failures_name_the_setting_that_ends_them() {
     let mut events = Events::of(&node, "srv");
     database.sql("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1); SET GLOBAL binlog_row_image = MINIMAL");
     set(&[]);
-    fails(&worker, "srv", &["binlog_row_image is 'MINIMAL' and has to be 'FULL'"]);
+    fails(&worker, "srv", &["binlog_row_image is 'MINIMAL' but must be 'FULL'"]);
     database.sql("SET GLOBAL binlog_row_image = FULL");
     set(&[("snapshot.locking.mode", "none")]);
     events.expect(&worker, &[r#"t r {"id":1}"#]).await;
@@ -63,7 +63,7 @@ async fn failures_name_the_setting_that_ends_them() {
     // A row with missing values. Column names in the log also substitute for a table definition.
     set(&[anew]);
     database.sql("SET binlog_row_image = MINIMAL; UPDATE t SET a = 0 WHERE id = 3");
-    fails(&worker, "srv", &["column inventory.t.a: the log lacks its value"]);
+    fails(&worker, "srv", &["column inventory.t.a: the binary log lacks its value"]);
     set(&[anew, ("event.processing.failure.handling.mode", "warn")]);
     database.sql(
         "SET GLOBAL binlog_row_metadata = FULL; SET sql_log_bin = 0; ALTER TABLE t CHANGE a b INT UNSIGNED, ADD c ENUM('x', 'y');
@@ -83,7 +83,7 @@ async fn failures_name_the_setting_that_ends_them() {
     let purge = "PURGE BINARY LOGS TO 'mysql-bin.000002'; SHOW BINARY LOGS";
     wait(|| (!database.sql(purge).contains("000001")).then_some(()));
     request(&worker, "PUT", "/connectors/srv/resume", None);
-    fails(&worker, "srv", &["binary log does not go on from", "snapshot.mode=when_needed"]);
+    fails(&worker, "srv", &["binary log cannot be resumed from", "snapshot.mode=when_needed"]);
     set(&[anew, ("snapshot.mode", "when_needed")]);
     events.expect(&worker, &[r#"t r {"id":5,"b":null,"c":null}"#]).await;
     worker.stop();
