@@ -106,7 +106,7 @@ fn status_says_what_it_could_not_look_at() {
     let node = setup.start();
     assert!(tools_of(&setup, "admin").run("status", &[]).expect("well").contains("All is well"));
     let limited = tools_of(&setup, "alice").run("status", &[]).expect("no fault");
-    assert!(limited.contains("not checked disks") && !limited.contains("All is well"), "{limited}");
+    assert!(limited.contains("NOT CHECKED disks") && !limited.contains("All is well"), "{limited}");
     Browser::logged_in(address(&setup), "alice")
         .get("/")
         .says("Could not check disks")
@@ -116,7 +116,7 @@ fn status_says_what_it_could_not_look_at() {
     let away = tools_of(&setup, "admin")
         .run("status", &["--connect", &worker])
         .expect_err("the worker is away");
-    assert!(away.contains(&format!("not checked connectors at http://{worker}")), "{away}");
+    assert!(away.contains(&format!("NOT CHECKED connectors at http://{worker}")), "{away}");
 
     node.kill();
     let (code, text) = status(&setup, &["--json"]);
