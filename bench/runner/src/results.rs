@@ -26,27 +26,27 @@ const KAFKA_VERSION: &str = "4.4.0";
 
 /// The rows of the user-facing table: workload, case, metric and label.
 const HEADLINES: [(&str, &str, &str, &str); 12] = [
-    ("S1", "empty", "ms", "start to the first acknowledged record, ms"),
-    ("S2", "idle, then after P1", "idle_mb", "memory when idle, MB"),
-    ("S3", "1000 partitions, 4 MB each", "restart_s", "restart after `kill -9` with 4 GB, s"),
-    ("P1", "acks=all", "cpu_s_per_gb", "processor time of 1 GB produced, s"),
-    ("P2", "64 producers", "requests_per_s", "one-record requests a second"),
-    ("P4", "50 % of Kafka's most", "p99_us", "99th percentile of produce at half load, µs"),
-    ("P5", "64 producers", "requests_per_s", "the same with every record on disk, a second"),
-    ("F1", "cached, Kafka's consumer", "cpu_s_per_gb", "processor time of 1 GB fetched, s"),
-    ("M1", "9999 partitions", "kb_per_partition", "memory of a partition, KB"),
-    ("H1", "classic", "cpu_us_per_heartbeat", "processor time of a heartbeat, µs"),
+    ("S1", "empty", "ms", "Startup to first acknowledged record, ms"),
+    ("S2", "idle, then after P1", "idle_mb", "Idle memory, MB"),
+    ("S3", "1000 partitions, 4 MB each", "restart_s", "Restart after `kill -9` with 4 GB, s"),
+    ("P1", "acks=all", "cpu_s_per_gb", "CPU time per GB produced, s"),
+    ("P2", "64 producers", "requests_per_s", "Single-record requests per second"),
+    ("P4", "50 % of Kafka's most", "p99_us", "p99 produce latency at half load, µs"),
+    ("P5", "64 producers", "requests_per_s", "Single-record requests per second with fsync"),
+    ("F1", "cached, Kafka's consumer", "cpu_s_per_gb", "CPU time per GB fetched, s"),
+    ("M1", "9999 partitions", "kb_per_partition", "Memory per partition, KB"),
+    ("H1", "classic", "cpu_us_per_heartbeat", "CPU time per heartbeat, µs"),
     (
         "L1",
         "100 B produced, beside librdkafka",
         "records_per_s",
-        "records that a client sends a second, beside librdkafka",
+        "Records produced per second, client compared with librdkafka",
     ),
     (
         "L1",
         "100 B consumed, beside librdkafka",
         "records_per_s",
-        "records that a client reads a second, beside librdkafka",
+        "Records consumed per second, client compared with librdkafka",
     ),
 ];
 

@@ -56,7 +56,7 @@ pub fn bytes(size: i64) -> String {
         if scaled.abs() < 999.5 {
             break;
         }
-        scaled = scaled / 1000.0;
+        scaled /= 1000.0;
         unit = larger;
     }
     let decimals = usize::from(unit != "B" && scaled.abs() < 99.95);

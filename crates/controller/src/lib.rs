@@ -1,5 +1,4 @@
-//! The active controller's logic for topics, partitions, brokers and configuration. Performs no
-//! I/O.
+//! Pure. The active controller's logic for topics, partitions, brokers and configuration.
 //!
 //! A [`Controller`] is an [`ottla_state_machine::Machine`] over the metadata log that handles Kafka
 //! protocol requests directly. Its durable state is the metadata image, and its soft state is the

@@ -28,7 +28,7 @@ the broker setting listed next to it. An unknown setting causes a warning that s
 Settings marked **No effect** are accepted so that Kafka's configuration files and tools keep working. The node
 logs them at startup if they are in its file, and when they are set on a topic or group.
 
-The *change* column shows whether a setting can be updated without a restart: **no**, per **broker**, or for
+The *Update mode* column shows whether a setting can be updated without a restart: **no**, per **broker**, or for
 the whole **cluster** (as well as per broker).
 
 TLS, SASL and connection settings can be set per listener, such as `listener.name.external.ssl.client.auth`
@@ -55,7 +55,7 @@ const FIRST: [&str; 10] = [
 
 fn broker_rows<'k>(keys: impl IntoIterator<Item = &'k BrokerKey>) -> String {
     rows_with(
-        "change",
+        "Update mode",
         keys.into_iter().map(|entry| {
             let change = match entry.update {
                 Update::ReadOnly => "no",
@@ -84,9 +84,9 @@ fn wanted() -> String {
         "\n## Broker\n\n",
         &broker_rows(keys),
         "\n## Topic\n\n",
-        &rows_with("falls back to", topics),
+        &rows_with("Broker default", topics),
         "\n## Group\n\n",
-        &rows_with("falls back to", groups),
+        &rows_with("Broker default", groups),
         "\n\
          The following settings are specific to Ottla ([queues.md](queues.md)). They are \
          rejected while an Apache Kafka broker is registered.\n\n",

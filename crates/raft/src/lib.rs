@@ -1,4 +1,4 @@
-//! The Raft quorum of the metadata log, compatible with Apache Kafka's KRaft. Performs no I/O.
+//! Pure. The Raft quorum of the metadata log, compatible with Apache Kafka's KRaft.
 //!
 //! A [`Quorum`] is one replica: a voter, or an observer such as a broker. It consumes [`Event`]s
 //! together with the current time and returns [`Effect`]s. It uses Kafka's own messages, so its

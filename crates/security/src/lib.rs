@@ -1,4 +1,4 @@
-//! Kafka's security logic: authentication, authorization, quotas, delegation tokens, certificates
+//! Pure. Kafka's security logic: authentication, authorization, quotas, delegation tokens, certificates
 //! and key stores.
 //!
 //! This crate performs no I/O. Callers pass in bytes, strings and timestamps, and get decisions

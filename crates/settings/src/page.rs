@@ -19,7 +19,7 @@ use crate::rule::Rule;
 #[must_use]
 pub fn rows<'k>(keys: impl IntoIterator<Item = &'k Key>) -> String {
     let rows = keys.into_iter().map(|key| row(key, &[]));
-    table(&["key", "default", "values", "what it does"], rows)
+    table(&["Setting", "Default", "Values", "Description"], rows)
 }
 
 /// Like [`rows`], but with an extra column before the description. `column` is its heading, and
@@ -27,7 +27,7 @@ pub fn rows<'k>(keys: impl IntoIterator<Item = &'k Key>) -> String {
 #[must_use]
 pub fn rows_with<'k>(column: &str, keys: impl IntoIterator<Item = (&'k Key, String)>) -> String {
     let rows = keys.into_iter().map(|(key, cell)| row(key, &[cell]));
-    table(&["key", "default", "values", column, "what it does"], rows)
+    table(&["Setting", "Default", "Values", column, "Description"], rows)
 }
 
 fn table(heads: &[&str], rows: impl Iterator<Item = String>) -> String {
@@ -39,7 +39,7 @@ fn row(key: &Key, more: &[String]) -> String {
     let effect = match key.effect {
         Effect::Full => String::new(),
         Effect::None(reason) => format!(" **No effect**: {reason}."),
-        Effect::Refused(reason) => format!(" **Refused**: {reason}."),
+        Effect::Refused(reason) => format!(" **Rejected**: {reason}."),
     };
     let mut cells = vec![format!("`{}`", key.name), default_of(key), values_of(key)];
     cells.extend_from_slice(more);

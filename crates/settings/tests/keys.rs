@@ -145,9 +145,9 @@ fn reviews_name_what_is_unknown_idle_or_refused() {
 fn tables_show_defaults_values_and_effects() {
     assert_eq!(
         page::rows(&KEYS[1..]),
-        "| key | default | values | what it does |\n|---|---|---|---|\n\
+        "| Setting | Default | Values | Description |\n|---|---|---|---|\n\
          | `idle.class` | – | class | A class. **No effect**: there is one. |\n\
-         | `mask` | (empty) | string | A mask. **Refused**: nothing is masked. |\n\
+         | `mask` | (empty) | string | A mask. **Rejected**: nothing is masked. |\n\
          | `limit` | `9223372036854775807` (no limit) | long | A \\| bound. |\n"
     );
     let more = page::rows_with("change", [(&KEYS[0], "no".to_owned())]);

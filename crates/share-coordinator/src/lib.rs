@@ -1,5 +1,4 @@
-//! The share coordinator, which stores share group state in `__share_group_state` (KIP-932).
-//! Performs no I/O.
+//! Pure. The share coordinator, which stores share group state in `__share_group_state` (KIP-932).
 //!
 //! There is one [`ShareCoordinator`] per partition of `__share_group_state`. It stores the delivery
 //! state that share partition leaders write, as a snapshot followed by updates. It never reads user

@@ -1,5 +1,4 @@
-//! The state machine for the records that a share group has in flight in one partition (KIP-932).
-//! Performs no I/O.
+//! Pure. The state machine for the records that a share group has in flight in one partition (KIP-932).
 //!
 //! The inputs to a [`SharePartition`] are the time, the offset ranges of log batches, and
 //! acknowledgments. Its outputs are the offsets that members acquire and the changes that the share

@@ -1,4 +1,4 @@
-//! The decide-apply-wait loop shared by the controller and all coordinators.
+//! Pure. The decide-apply-wait loop shared by the controller and all coordinators.
 //!
 //! A [`Machine`] turns requests into records and responses, and a [`Runner`] holds the responses
 //! until the records are committed. This crate performs no I/O. A driver owns the runner, appends

@@ -1,5 +1,5 @@
-//! The transaction coordinator, which stores transaction state in `__transaction_state` (KIP-98,
-//! KIP-360, KIP-890). Performs no I/O.
+//! Pure. The transaction coordinator, which stores transaction state in `__transaction_state` (KIP-98,
+//! KIP-360, KIP-890).
 //!
 //! There is one [`TransactionCoordinator`] per partition of `__transaction_state`. It outputs the
 //! markers to write as [`Markers`]. The runtime writes them and reports back with

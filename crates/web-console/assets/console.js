@@ -80,7 +80,7 @@ async function replace(ids, address, signal) {
 function showLostConnection(error) {
   if (error.name === "AbortError") return;
   const line = Object.assign(document.createElement("p"), { className: "alert", role: "alert", id: "lost" });
-  line.textContent = "The console does not answer. This page may be out of date.";
+  line.textContent = "The console is not responding. This page may be out of date.";
   if (!document.getElementById("lost")) document.getElementById("alerts").append(line);
 }
 

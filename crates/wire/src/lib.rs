@@ -1,4 +1,4 @@
-//! The Kafka wire protocol: messages, record batches, IDs and error codes. Performs no I/O.
+//! Pure. The Kafka wire protocol: messages, record batches, IDs and error codes.
 //!
 //! # Layout
 //! - `messages`: generated types for every request, response, header and internal record

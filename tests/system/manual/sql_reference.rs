@@ -24,7 +24,7 @@ const FORMS_MAX: usize = 8;
 
 fn formats() -> String {
     let mut text = "\n## Formats\n\n\
-        | format | schema in the registry | several columns | `DECIMAL`, `BOOLEAN`, times | `ARRAY`, `MAP`, `STRUCT` | a single column |\n\
+        | Format | Schema in the registry | Multiple columns | `DECIMAL`, `BOOLEAN`, time types | `ARRAY`, `MAP`, `STRUCT` | Single column |\n\
         |---|---|---|---|---|---|\n"
         .to_owned();
     let answer = |is: bool| if is { "yes" } else { "no" };
@@ -40,9 +40,9 @@ fn formats() -> String {
         let nested =
             [SqlType::array(SqlType::String), SqlType::map(SqlType::String, SqlType::String)];
         let single = match (takes(&[SqlType::String]), kind.can_unwrap(), kind.is_always_bare()) {
-            (false, ..) => "no columns at all",
-            (_, true, _) => "wrapped or bare",
-            (_, _, true) => "bare",
+            (false, ..) => "no columns",
+            (_, true, _) => "wrapped or unwrapped",
+            (_, _, true) => "unwrapped",
             _ => "wrapped",
         };
         text += &format!(
@@ -58,7 +58,8 @@ fn formats() -> String {
 
 /// Renders the table for one kind of function.
 fn functions(all: &Functions, title: &str, is_listed: impl Fn(&str) -> bool) -> String {
-    let mut text = format!("\n## {title}\n\n| function | gives | takes |\n|---|---|---|\n");
+    let mut text =
+        format!("\n## {title}\n\n| Function | Description | Signatures |\n|---|---|---|\n");
     let names: BTreeSet<&str> = all.names().filter(|name| is_listed(name)).collect();
     for name in names {
         let mut forms: Vec<String> = all
@@ -74,7 +75,7 @@ fn functions(all: &Functions, title: &str, is_listed: impl Fn(&str) -> bool) -> 
             forms.push("[a lambda](#expressions)".to_owned());
         } else if forms.len() > FORMS_MAX {
             forms.truncate(FORMS_MAX);
-            forms.push(format!("more by `DESCRIBE FUNCTION {name};`"));
+            forms.push(format!("for more, run `DESCRIBE FUNCTION {name};`"));
         }
         let gives = description(name).replace('|', "\\|");
         text += &format!("| `{name}` | {gives} | {} |\n", forms.join("<br>"));
@@ -90,10 +91,13 @@ fn the_reference_of_sql_is_current() {
     let is_scalar = |name: &str| !all.is_aggregate(name) && !all.is_table_function(name);
     let parts = [
         formats(),
-        functions(&all, "Functions of a row", is_scalar),
-        functions(&all, "Functions of a group", |name| all.is_aggregate(name)),
-        functions(&all, "Functions that make rows", |name| all.is_table_function(name)),
-        format!("\n## Reserved words\n\nNames only in backticks: {}.\n", RESERVED.join(", ")),
+        functions(&all, "Scalar functions", is_scalar),
+        functions(&all, "Aggregate functions", |name| all.is_aggregate(name)),
+        functions(&all, "Table functions", |name| all.is_table_function(name)),
+        format!(
+            "\n## Reserved words\n\nTo use one of these words as a name, enclose it in backticks: {}.\n",
+            RESERVED.join(", ")
+        ),
     ];
     page::check(PAGE, &format!("{written}{MARK}{}", parts.concat()));
 }

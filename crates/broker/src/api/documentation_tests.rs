@@ -12,7 +12,7 @@ const END: &str = "<!-- /apis -->\n";
 fn table() -> String {
     let mut apis = SERVED.to_vec();
     apis.sort_unstable_by_key(|api| api.number());
-    let mut table = "| key | API | versions |\n|--:|---|---|\n".to_owned();
+    let mut table = "| Key | API | Versions |\n|--:|---|---|\n".to_owned();
     for api in apis {
         let versions = api.stable_versions();
         let first = *versions.start();

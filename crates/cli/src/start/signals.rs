@@ -55,10 +55,12 @@ impl Signals {
             let ignored = tokio::select! {
                 _ = self.terminate.recv() => return "SIGTERM",
                 _ = self.interrupt.recv() => return "SIGINT",
-                () = received(&mut self.hangup) => match self.is_in_background {
-                    true => "SIGHUP",
-                    false => return "SIGHUP",
-                },
+                () = received(&mut self.hangup) => {
+                    if !self.is_in_background {
+                        return "SIGHUP";
+                    }
+                    "SIGHUP"
+                }
                 _ = self.quit.recv() => "SIGQUIT",
                 _ = self.user1.recv() => "SIGUSR1",
                 _ = self.user2.recv() => "SIGUSR2",

@@ -19,7 +19,7 @@ pub(super) fn screen(brokers: &str, health: &Health) -> String {
     }
     lines.extend(health.by_rule().flat_map(of_rule));
     for gap in &health.facts.gaps {
-        lines.push(labelled("unseen", &format!("could not check {}: {}", gap.part, gap.reason)));
+        lines.push(labelled("not checked", &format!("{}: {}", gap.part, gap.reason)));
     }
     lines.push(String::new());
     lines.extend(nodes(&health.facts));
@@ -123,7 +123,7 @@ mod tests {
         assert_eq!(lines[0], "FAILED   connector c0 has failed: bad␛[2J");
         assert_eq!(
             lines[6..],
-            ["         and 998 more like it: c2, c3, c4, c5, c6, c7, … (--json has all)"]
+            ["         and 998 more like it: c2, c3, c4, c5, c6, c7, … (--json lists all)"]
         );
     }
 }

@@ -123,10 +123,8 @@ async fn checked(
     if mistakes.is_empty() {
         return Ok(config);
     }
-    let mut lines = vec![format!(
-        "Nothing was saved: the worker found {}.",
-        counted(mistakes.len(), "mistake")
-    )];
+    let mut lines =
+        vec![format!("Nothing was saved: the worker found {}.", counted(mistakes.len(), "error"))];
     lines.extend(
         mistakes
             .iter()
