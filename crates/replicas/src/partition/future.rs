@@ -159,7 +159,9 @@ impl Partition {
         let Some(future) = guard.as_mut() else { return Ok(Promoted::Over) };
         let mut state = self.state.lock();
         let leader_epoch = state.leadership.leader_epoch();
-        let has_epoch_begun = leader_epoch >= 0 && !state.leadership.is_withheld();
+        // A follower's latest epoch must come from its records, because the leader uses that epoch
+        // to detect a divergent tail.
+        let has_epoch_begun = state.leadership.has_led_since(leader_epoch);
         let settings = Arc::clone(&state.settings);
         let Ok(log) = state.log_mut() else { return Ok(Promoted::Over) };
         future.follow(log, now_ms)?;

@@ -132,6 +132,27 @@ async fn copies_are_truncated_with_their_log() {
     assert_eq!(partition.log_offsets().expect("online").log_end, 4);
 }
 
+#[tokio::test]
+async fn move_starts_the_current_epoch_only_on_the_leader() {
+    for leader in [BROKER, BROKER + 1] {
+        let mut fixture = fixture();
+        let partition = fixture.partition("t", 0);
+        let written_epoch = partition.leader().1;
+        fixture.lead_elsewhere(partition.topic_id(), leader);
+        let current_epoch = partition.leader().1;
+        assert!(current_epoch > written_epoch);
+        assert_eq!(ask(&fixture, "/b"), Ok(()));
+        copy(&fixture);
+        assert_eq!(partition.directory(), 1);
+        if leader == BROKER {
+            assert_eq!(partition.with_log(|log| log.latest_epoch()), Some(Some(current_epoch)));
+        } else {
+            let position = partition.follow_position(current_epoch).expect("a follower");
+            assert_eq!(position.last_fetched_epoch, written_epoch);
+        }
+    }
+}
+
 /// The future log may still have segments that the current log has deleted.
 #[tokio::test]
 async fn deleted_records_do_not_come_back_from_a_copy_with_older_segments() {
