@@ -101,6 +101,10 @@ impl Storage {
         if agreed.is_some() {
             require_metadata(disk.as_ref(), &found, &metadata_directory)?;
         }
+        // Other nodes can fetch the metadata again from the controllers.
+        if begins_cluster && metadata.is_none() {
+            require_separate_metadata(disk.as_ref(), &found, &metadata_directory)?;
+        }
         if agreed.is_none() && !begins_cluster {
             let detail =
                 "No `meta.properties` found: the directories do not identify the cluster to join";
@@ -235,11 +239,8 @@ fn require_properties(
     for FoundDirectory { directory, .. } in found.iter().filter(|found| found.properties.is_none())
     {
         let path = directory.path();
-        let entries = disk
-            .read_dir(path)
+        let logs = count_logs(disk, path)
             .map_err(|error| StartError::directory_failed(path, &error).hint(WRITABLE_HINT))?;
-        let is_log = |name: &str| TopicPartition::from_directory_name(name).is_some();
-        let logs = entries.iter().filter(|entry| entry.is_dir && is_log(&entry.name)).count();
         if logs > 0 {
             let detail =
                 format!("No `meta.properties` found in {}, which has {logs} logs", path.display());
@@ -252,6 +253,12 @@ fn require_properties(
         }
     }
     Ok(())
+}
+
+fn count_logs(disk: &dyn Disk, path: &Path) -> std::io::Result<usize> {
+    let entries = disk.read_dir(path)?;
+    let is_log = |name: &str| TopicPartition::from_directory_name(name).is_some();
+    Ok(entries.iter().filter(|entry| entry.is_dir && is_log(&entry.name)).count())
 }
 
 /// Fails if startup would create a new metadata log while existing directories hold data, because
@@ -276,16 +283,41 @@ fn require_metadata(
     }
     let mut own = found.iter().filter(|found| found.directory.path() == metadata_directory);
     if own.any(|found| found.properties.is_none()) {
-        return Err(StartError::directory(
-            metadata_directory,
-            "it is empty, but it should contain the metadata log of the other directories",
-        )
-        .hint(
-            "restore it from a backup: without the metadata log the partitions in the other \
-             directories are unknown",
-        ));
+        return Err(empty_metadata_error(metadata_directory));
     }
     Ok(())
+}
+
+/// Fails if an unformatted metadata directory outside `log.dirs` has no metadata log although
+/// partitions exist. Formatted log directories alone prove nothing, because the first startup may
+/// have crashed before it created the metadata log.
+fn require_separate_metadata(
+    disk: &dyn Disk,
+    found: &[FoundDirectory],
+    metadata_directory: &Path,
+) -> Result<(), StartError> {
+    if found.iter().any(|found| found.path() == metadata_directory) {
+        return Ok(());
+    }
+    // I/O errors are reported later, when the logs are opened.
+    let is_missing = matches!(disk.exists(&metadata_directory.join(METADATA_LOG)), Ok(false));
+    let has_logs =
+        |found: &FoundDirectory| count_logs(disk, found.path()).is_ok_and(|count| count > 0);
+    if is_missing && found.iter().any(has_logs) {
+        return Err(empty_metadata_error(metadata_directory));
+    }
+    Ok(())
+}
+
+fn empty_metadata_error(metadata_directory: &Path) -> StartError {
+    StartError::directory(
+        metadata_directory,
+        "it is empty, but it should contain the metadata log of the other directories",
+    )
+    .hint(
+        "mount its disk, or restore it from a backup: without the metadata log the partitions in \
+         the other directories are unknown",
+    )
 }
 
 /// Generates a random ID that is not reserved and whose string form has no dash, which a command
@@ -476,5 +508,23 @@ mod tests {
             let id = Uuid::from_bytes(random_id(&random)).to_string();
             assert!(!id.contains('-'), "{id}");
         }
+    }
+
+    #[test]
+    fn standalone_node_with_partitions_rejects_an_empty_metadata_directory() {
+        let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new(1));
+        let file = "log.dirs=/a\nmetadata.log.dir=/m";
+        open(&disk, file).expect("the first startup");
+        open(&disk, file).expect("the first startup crashed before it created the metadata log");
+        disk.create_dir_all(Path::new("/a/topic-0")).expect("a directory");
+        let error = open(&disk, file).map(|_| ()).expect_err("the metadata log is missing");
+        assert!(error.detail.contains("it should contain the metadata log"), "{error}");
+
+        let (config, _) = ServerConfig::new(parse(file)).expect("valid");
+        Storage::open(&config, 1, false, &disk, &SeededRandom::new(7))
+            .expect("a cluster member fetches the metadata again");
+
+        disk.create_dir_all(&Path::new("/m").join(METADATA_LOG)).expect("a directory");
+        open(&disk, file).expect("a separate metadata log needs no meta.properties");
     }
 }
