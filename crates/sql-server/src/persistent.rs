@@ -5,7 +5,7 @@
 
 mod partitioning;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -29,6 +29,9 @@ const OUTAGE_PAUSE: Duration = Duration::from_secs(5);
 /// Number of attempts to delete a terminated query's group. Members on other servers may still be
 /// leaving.
 const CLEANUP_ATTEMPTS: u32 = 20;
+
+/// The queries that have not been terminated, by query ID.
+pub(crate) type Queries = Mutex<BTreeMap<String, Arc<Running>>>;
 
 /// The desired state of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +109,12 @@ impl Running {
     }
 
     /// Starts the query after the query that it replaces has stopped.
-    pub fn start(self: &Arc<Self>, admin: Admin, replaced: Option<Arc<Self>>) {
+    pub fn start(
+        self: &Arc<Self>,
+        admin: Admin,
+        queries: Arc<Queries>,
+        replaced: Option<Arc<Self>>,
+    ) {
         let running = Arc::clone(self);
         tokio::spawn(async move {
             if let Some(replaced) = replaced {
@@ -118,7 +126,7 @@ impl Running {
             }
             if *running.order.borrow() == DesiredState::Terminate {
                 running.remove_stores();
-                running.clean(&admin).await;
+                running.clean(&admin, &queries).await;
             }
             running.has_ended.send_replace(true);
         });
@@ -304,16 +312,19 @@ impl Running {
 
     /// Deletes the offsets and then the internal topics. All servers must have stopped the query
     /// first, or they would keep writing.
-    async fn clean(&self, admin: &Admin) {
+    async fn clean(&self, admin: &Admin, queries: &Queries) {
         let application = self.query.config.application_id().to_owned();
         self.delete_group(admin, &application).await;
-        let own = format!("{application}-");
-        let topics: Vec<_> = admin
-            .list_topics(true)
-            .await
-            .unwrap_or_default()
+        let topics = admin.list_topics(true).await.unwrap_or_default();
+        // Read the queries after the topics, to include a query that started in the meantime.
+        let live_applications: Vec<_> = queries
+            .lock()
+            .values()
+            .map(|running| running.query.config.application_id().to_owned())
+            .collect();
+        let topics: Vec<_> = topics
             .into_iter()
-            .filter(|topic| topic.name.starts_with(&own))
+            .filter(|topic| owns_topic(&application, &topic.name, &live_applications))
             .map(|topic| TopicRef::Name(topic.name))
             .collect();
         if !topics.is_empty()
@@ -341,6 +352,16 @@ impl Running {
     }
 }
 
+/// Returns true if `topic` is an internal topic of `application`.
+///
+/// Topics are matched by prefix, because a placeholder query has no topology that lists them. Query
+/// IDs may contain dashes, so a topic belongs to the longest application ID that matches.
+fn owns_topic(application: &str, topic: &str, live_applications: &[String]) -> bool {
+    let matches = |id: &str| topic.strip_prefix(id).is_some_and(|rest| rest.starts_with('-'));
+    matches(application)
+        && !live_applications.iter().any(|other| other.len() > application.len() && matches(other))
+}
+
 /// Returns an error and its chain of causes.
 fn causes(error: &Error) -> Vec<&Error> {
     std::iter::successors(Some(error), |error| error.cause()).collect()
@@ -348,7 +369,7 @@ fn causes(error: &Error) -> Vec<&Error> {
 
 /// Cleans up after queries that were terminated while this server was down: deletes their local
 /// state stores and anything that other servers failed to delete.
-pub(crate) async fn clean_up(admin: Admin, ended: Vec<Arc<Running>>) {
+pub(crate) async fn clean_up(admin: Admin, queries: Arc<Queries>, ended: Vec<Arc<Running>>) {
     let traces = match Traces::find(&admin).await {
         Ok(traces) => traces,
         Err(error) => {
@@ -359,7 +380,21 @@ pub(crate) async fn clean_up(admin: Admin, ended: Vec<Arc<Running>>) {
     for running in ended {
         running.remove_stores();
         if traces.has(running.query.config.application_id()) {
-            running.clean(&admin).await;
+            running.clean(&admin, &queries).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cleanup_keeps_the_topics_of_a_query_with_a_longer_id() {
+        let live = ["query_A", "query_A-B"].map(str::to_owned);
+        assert!(owns_topic("query_A", "query_A-Join-repartition", &live));
+        assert!(owns_topic("query_A-B", "query_A-B-Join-repartition", &live));
+        assert!(!owns_topic("query_A", "query_AB-Join-repartition", &live));
+        assert!(!owns_topic("query_A", "query_A-B-Join-repartition", &live));
     }
 }

@@ -29,7 +29,7 @@ use crate::keys;
 use crate::limits;
 use crate::neighbours::{self, Neighbours};
 use crate::overrides;
-use crate::persistent::{PartitioningCheck, Running};
+use crate::persistent::{PartitioningCheck, Queries, Running};
 use crate::processing_log;
 use crate::schemas;
 use crate::select::Selections;
@@ -65,7 +65,7 @@ pub(crate) struct Known {
 /// The streams, tables and queries that result from a sequence of commands.
 struct Live {
     known: RwLock<Arc<Known>>,
-    queries: Mutex<BTreeMap<String, Arc<Running>>>,
+    queries: Arc<Queries>,
     /// Queries that were terminated while this server was down.
     ended: Mutex<Vec<Arc<Running>>>,
     /// Terminated queries that may still be cleaning up. A new query with the same ID waits for the
@@ -78,7 +78,7 @@ impl Live {
         let known = RwLock::new(Arc::new(known));
         Arc::new(Self {
             known,
-            queries: Mutex::default(),
+            queries: Arc::default(),
             ended: Mutex::default(),
             ending: Mutex::default(),
         })
@@ -504,7 +504,7 @@ impl Server {
         }
         let replaced = replaced.or(ending);
         if starts {
-            running.start(self.admin.clone(), replaced);
+            running.start(self.admin.clone(), Arc::clone(&self.live.queries), replaced);
         }
     }
 

@@ -107,7 +107,8 @@ impl Server {
         let mut ended = std::mem::take(&mut *live.ended.lock());
         ended.retain(|running| self.query(&running.query.id).is_none());
         if !ended.is_empty() {
-            tokio::spawn(persistent::clean_up(self.admin.clone(), ended));
+            let queries = Arc::clone(&self.live.queries);
+            tokio::spawn(persistent::clean_up(self.admin.clone(), queries, ended));
         }
         self.note_later_release(history);
         self.end.store(history.end, Ordering::SeqCst);
@@ -194,7 +195,7 @@ impl Server {
                 Some(old) if !old.is_unbuilt() => *running = old,
                 old => {
                     old.iter().for_each(|old| old.stop());
-                    running.start(self.admin.clone(), old);
+                    running.start(self.admin.clone(), Arc::clone(&self.live.queries), old);
                     started += 1;
                 }
             }
