@@ -68,7 +68,7 @@ pub struct Table {
 
 impl Table {
     /// Creates the event builder for a table, omitting excluded columns and columns of unsupported
-    /// types.
+    /// types. An excluded key column still appears in record keys, as in Debezium.
     ///
     /// # Errors
     /// A configured mask cannot be applied to its column.
@@ -78,10 +78,16 @@ impl Table {
         config: &SourceConfig,
     ) -> Result<Table, ConnectError> {
         let TableDefinition { schema, name, .. } = definition;
-        let is_wanted = |column: &&Column| config.cdc.filter.has_column(schema, name, &column.name);
+        let names = definition.columns.iter().map(|column| column.name.as_str());
+        let key = config.cdc.keys.of(schema, name, names).unwrap_or_else(|| definition.key.clone());
+        let is_included =
+            |column: &&Column| config.cdc.filter.has_column(schema, name, &column.name);
+        let (included, excluded): (Vec<_>, Vec<_>) =
+            definition.columns.iter().partition(is_included);
+        let key_only = excluded.into_iter().filter(|column| key.contains(&column.name));
         let mut columns = Vec::new();
         let mut described = Vec::new();
-        for column in definition.columns.iter().filter(is_wanted) {
+        for column in included.into_iter().chain(key_only) {
             let declared = types.get(&column.type_id).map_or("", |found| found.name.as_str());
             let Some(kind) = Kind::new(types, column.type_id, column.modifier, config.modes) else {
                 tracing::warn!(
@@ -110,8 +116,6 @@ impl Table {
                 is_required: column.is_required,
             });
         }
-        let names = definition.columns.iter().map(|column| column.name.as_str());
-        let key = config.cdc.keys.of(schema, name, names).unwrap_or_else(|| definition.key.clone());
         let source = Arc::new(source_schema());
         let events = TableEvents::new(&config.cdc, (schema, name), described, &key, source)?;
         Ok(Table { events, columns, placeholder: config.placeholder.clone() })
@@ -317,5 +321,39 @@ mod tests {
         assert_eq!(masked(Cell::Unchanged), ["mark", "mark", "***"]);
         let sent = masked(Cell::Text("secret".to_owned()));
         assert!(sent[0] == "se" && sent[1].len() == 32 && sent[2] == "***", "{sent:?}");
+    }
+
+    #[test]
+    fn excluded_key_column_appears_only_in_the_record_key() {
+        let names = ["tenant", "id", "secret", "note"].map(str::to_owned);
+        let column = |name: &String| Column {
+            name: name.clone(),
+            type_id: 1,
+            modifier: -1,
+            is_required: true,
+            default: None,
+        };
+        let definition = TableDefinition {
+            schema: "public".to_owned(),
+            name: "t".to_owned(),
+            columns: names.iter().map(column).collect(),
+            key: names[..2].to_vec(),
+        };
+        let types = PgTypes::from([(1, PgType { name: "text".to_owned(), ..PgType::default() })]);
+        let settings = [
+            ("database.hostname", "h"),
+            ("database.user", "u"),
+            ("database.dbname", "d"),
+            ("topic.prefix", "s"),
+            ("column.exclude.list", "public.t.tenant,public.t.secret"),
+        ];
+        let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let config = SourceConfig::new(&Properties::from(settings)).expect("valid");
+        let table = Table::new(&definition, &types, &config).expect("a table");
+        let row = table.row(&names, &names.clone().map(Cell::Text), None).expect("a row");
+        let texts = |row: Struct| row.values.iter().map(Value::to_string).collect::<Vec<_>>();
+        let Value::Struct(key) = table.events.key(&row).value else { panic!("expected a key") };
+        assert_eq!(texts(key), ["tenant", "id"]);
+        assert_eq!(texts(table.events.masked(row)), ["id", "note"]);
     }
 }
