@@ -107,7 +107,7 @@ impl Marks {
             Value::Array(items) if items.len() == 1 || items.len() == self.placeholder.len() => {
                 self.of(schema).as_ref() == Some(value)
             }
-            Value::Struct(_) => self.of(schema).as_ref() == Some(value),
+            Value::Map(_) | Value::Struct(_) => self.of(schema).as_ref() == Some(value),
             _ => false,
         }
     }
@@ -175,5 +175,16 @@ mod tests {
         let text = Schema::new(SchemaType::String);
         assert!(marks.is_mark(&text, &Value::String("YWJj".to_owned())));
         assert!(!marks.is_mark(&text, &Value::String("abcd".to_owned())));
+    }
+
+    #[test]
+    fn hstore_map_placeholder_is_recognized() {
+        let marks = Marks::new("abc");
+        let string = || Schema::new(SchemaType::String).into();
+        let schema = Schema::map(string(), string());
+        assert!(marks.is_mark(&schema, &marks.of(&schema).expect("a placeholder")));
+        let entry = (Value::String("abc".to_owned()), Value::String("other".to_owned()));
+        assert!(!marks.is_mark(&schema, &Value::Map(vec![entry])));
+        assert!(!marks.is_mark(&schema, &Value::Map(Vec::new())));
     }
 }
