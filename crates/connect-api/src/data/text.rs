@@ -16,6 +16,9 @@ const TIMESTAMP: &str = "yyyy-MM-dd'T'HH:mm:ss.SSS'Z'";
 const TIME: &str = "HH:mm:ss.SSS'Z'";
 const DATE: &str = "yyyy-MM-dd";
 
+/// Maximum nesting of lists and maps, which keeps the parser from overflowing the stack.
+const DEPTH_MAX: usize = 100;
+
 /// Formats a value. Strings nested in lists and maps are quoted.
 pub fn to_text(value: &Value) -> String {
     let mut out = String::new();
@@ -80,14 +83,14 @@ pub fn date_text(ms: i64) -> String {
 }
 
 /// Parses a string and infers its type: null, boolean, number, date, list or map. Anything else
-/// remains a string.
+/// remains a string, as do lists and maps that are nested more than 100 levels deep.
 pub fn parse(text: &str) -> SchemaAndValue {
     let as_text = || SchemaAndValue::string(text);
     if text.trim().is_empty() {
         return as_text();
     }
     let mut parser = Parser { rest: text };
-    match parser.value(false) {
+    match parser.value(0) {
         Some(parsed) if parser.rest.trim().is_empty() => parsed,
         _ => as_text(),
     }
@@ -98,16 +101,21 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    fn value(&mut self, is_embedded: bool) -> Option<SchemaAndValue> {
+    /// Parses a value that is inside `depth` lists or maps.
+    fn value(&mut self, depth: usize) -> Option<SchemaAndValue> {
+        let is_embedded = depth > 0;
         self.rest = self.rest.trim_start();
+        if depth >= DEPTH_MAX && self.rest.starts_with(['[', '{']) {
+            return None;
+        }
         if is_embedded && self.takes('"') {
             return self.quoted();
         }
         if self.takes('[') {
-            return self.array();
+            return self.array(depth + 1);
         }
         if self.takes('{') {
-            return self.map();
+            return self.map(depth + 1);
         }
         let end = if is_embedded {
             self.rest.find([',', ']', '}', ':', '"']).unwrap_or(self.rest.len())
@@ -147,7 +155,7 @@ impl Parser<'_> {
         None
     }
 
-    fn array(&mut self) -> Option<SchemaAndValue> {
+    fn array(&mut self, depth: usize) -> Option<SchemaAndValue> {
         let mut items = Vec::new();
         while !self.takes(']') {
             if !items.is_empty() && !self.takes(',') {
@@ -157,7 +165,7 @@ impl Parser<'_> {
                 break;
             }
             // Kafka treats a list that contains null as a plain string.
-            items.push(self.value(true).filter(|item| !item.value.is_null())?);
+            items.push(self.value(depth).filter(|item| !item.value.is_null())?);
         }
         let element = common_schema(items.iter());
         let values = items.into_iter().map(|item| widen(item.value, element.as_deref())).collect();
@@ -165,14 +173,14 @@ impl Parser<'_> {
         Some(SchemaAndValue::new(schema, Value::Array(values)))
     }
 
-    fn map(&mut self) -> Option<SchemaAndValue> {
+    fn map(&mut self, depth: usize) -> Option<SchemaAndValue> {
         let mut entries: Vec<(SchemaAndValue, SchemaAndValue)> = Vec::new();
         while !self.takes('}') {
             if !entries.is_empty() && !self.takes(',') {
                 return None;
             }
-            let key = self.value(true)?;
-            let value = if self.takes(':') { self.value(true)? } else { return None };
+            let key = self.value(depth)?;
+            let value = if self.takes(':') { self.value(depth)? } else { return None };
             entries.push((key, value));
         }
         let keys = common_schema(entries.iter().map(|(key, _)| key));
@@ -326,5 +334,14 @@ mod tests {
         }
         let map = parse("{\"a\":1,\"b\":[\"x\\\"\"]}").value;
         assert_eq!(to_text(&map), "{\"a\":1,\"b\":[\"x\\\"\"]}");
+    }
+
+    #[test]
+    fn deeply_nested_text_remains_a_string() {
+        let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
+        assert!(matches!(parse(&nested(100)).value, Value::Array(_)));
+        for text in ["[".repeat(100_000), "{".repeat(100_000), "{1:".repeat(10_000), nested(101)] {
+            assert_eq!(parse(&text).value, Value::String(text));
+        }
     }
 }
