@@ -44,10 +44,10 @@ impl FieldPath {
         loop {
             let (step, remainder) = match rest.strip_prefix('`') {
                 Some(quoted) => {
-                    let end = quoted.char_indices().find(|(at, character)| {
+                    let end = quoted.match_indices('`').find(|(at, _)| {
                         let is_end =
                             quoted[at + 1..].is_empty() || quoted[at + 1..].starts_with('.');
-                        *character == '`' && is_end && !quoted[..*at].ends_with('\\')
+                        is_end && !quoted[..*at].ends_with('\\')
                     });
                     let Some((end, _)) = end else {
                         return Err(ConnectError::config(format!(
@@ -216,5 +216,17 @@ impl Transform for ValueToKey {
             }
         };
         Ok(Some(record))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backticked_path_may_contain_non_ascii_characters() {
+        let path = FieldPath::new("`größe.cm`.`é`", "V2").expect("a valid path");
+        assert_eq!(path.steps, ["größe.cm", "é"]);
+        assert!(FieldPath::new("`é", "V2").is_err());
     }
 }
