@@ -156,6 +156,12 @@ impl Connection {
         let mut scram = None;
         loop {
             match self.message().await? {
+                // Only the final SCRAM message proves that the server knows the password.
+                Message::AuthenticationOk if scram.is_some() => {
+                    return Err(PgError::protocol(
+                        "the server ended SCRAM authentication without sending its signature",
+                    ));
+                }
                 Message::AuthenticationOk => break,
                 Message::AuthenticationCleartextPassword => {
                     frontend::password_message(password, &mut self.output)?;
@@ -190,6 +196,7 @@ impl Connection {
                         .as_mut()
                         .ok_or_else(|| PgError::protocol("unexpected SASL message"))?;
                     client.finish(body.data())?;
+                    scram = None;
                 }
                 Message::ErrorResponse(body) => return Err(server_error(body.fields())),
                 _ => {
@@ -443,4 +450,35 @@ fn server_error(mut fields: ErrorFields<'_>) -> PgError {
         error.set(field.type_(), &String::from_utf8_lossy(field.value_bytes()));
     }
     error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const AUTHENTICATION_SASL: &[u8] = b"R\0\0\0\x17\0\0\0\x0aSCRAM-SHA-256\0\0";
+    const AUTHENTICATION_OK: &[u8] = b"R\0\0\0\x08\0\0\0\0";
+    const READY_FOR_QUERY: &[u8] = b"Z\0\0\0\x05I";
+
+    /// Logs in to an in-memory server that sends `messages`.
+    async fn log_in(messages: &[&[u8]]) -> Result<(), PgError> {
+        let (stream, mut peer) = tokio::io::duplex(4096);
+        peer.write_all(&messages.concat()).await.expect("written");
+        let server =
+            Server::from_url("jdbc:postgresql://h/d", Some("u"), Some("p")).expect("valid");
+        let mut connection = Connection {
+            stream: Box::new(stream),
+            input: BytesMut::new(),
+            output: BytesMut::new(),
+        };
+        connection.log_in(&server, Purpose::Queries).await
+    }
+
+    #[tokio::test]
+    async fn scram_requires_the_server_signature() {
+        log_in(&[AUTHENTICATION_OK, READY_FOR_QUERY]).await.expect("trust authentication");
+        let result = log_in(&[AUTHENTICATION_SASL, AUTHENTICATION_OK, READY_FOR_QUERY]).await;
+        let error = result.expect_err("the server sent no signature");
+        assert!(error.to_string().contains("SCRAM"), "{error}");
+    }
 }
