@@ -127,7 +127,8 @@ impl Group {
         let any = Regex::new("").map_err(|error| ConnectError::config(error.to_string()))?;
         Ok(Group {
             include: if name == DEFAULT { vec![any] } else { expressions("include")? },
-            exclude: expressions("exclude")?,
+            // The default group matches every topic, so its patterns are ignored (KIP-158).
+            exclude: if name == DEFAULT { Vec::new() } else { expressions("exclude")? },
             partitions: number("partitions")?,
             replication_factor: number("replication.factor")? as i16,
             configs: configs.map(|(key, value)| (key.clone(), value.clone())).collect(),
@@ -175,5 +176,16 @@ mod tests {
         assert_eq!(logs.configs.get("cleanup.policy").map(String::as_str), Some("compact"));
         assert_eq!(topic("logo").partitions, Some(1));
         assert_eq!(topic("my-audit").partitions, Some(1));
+    }
+
+    #[test]
+    fn default_group_ignores_its_exclude_list() {
+        let pairs = [
+            ("topic.creation.default.partitions", "1"),
+            ("topic.creation.default.replication.factor", "-1"),
+            ("topic.creation.default.exclude", "audit"),
+        ];
+        let config = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        assert!(Group::new(&config, DEFAULT).expect("valid").matches("audit"));
     }
 }
