@@ -318,7 +318,10 @@ fn patterns(functions: &mut Functions) {
         // In Java, `$1a` is group 1 followed by `a`, but here it would be a group named `1a`.
         let new = Regex::new(r"\$(\d)").map_err(|error| error.to_string())?;
         let new = new.replace_all(text_of(a, 2), "$${${1}}").into_owned();
-        let replaced = regex(text_of(a, 1))?.replace_all(text_of(a, 0), &new[..]).into_owned();
+        let replaced = regex(text_of(a, 1))?
+            .try_replacen(text_of(a, 0), 0, &new[..])
+            .map_err(|error| error.to_string())?
+            .into_owned();
         Ok(Datum::text(replaced))
     });
     functions.strict("REGEXP_SPLIT_TO_ARRAY", "STRING, STRING", "ARRAY<STRING>", |a| {
@@ -484,5 +487,15 @@ mod tests {
             call("REGEXP_REPLACE", &["ab", "(a)", "$1x"].map(Datum::text)),
             Datum::text("axb")
         );
+    }
+
+    #[test]
+    fn regexp_replace_returns_an_error_at_the_backtrack_limit() {
+        let functions = Functions::new(&Surroundings::default());
+        let kinds = vec![Some(crate::types::SqlType::String); 3];
+        let resolved = functions.resolve("REGEXP_REPLACE", &kinds).expect("a function");
+        let text = "ab".repeat(40);
+        let arguments = [text.as_str(), r"(a|b|ab)*\1(?=c)", "x"].map(Datum::text);
+        assert!((resolved.body)(&arguments).is_err());
     }
 }
