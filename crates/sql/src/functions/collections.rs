@@ -149,10 +149,11 @@ fn series(functions: &mut Functions) {
             if step == 0 {
                 return Err("GENERATE_SERIES step cannot be zero".to_owned());
             }
-            if (to - from).signum() * step.signum() < 0 {
+            let distance = i128::from(to) - i128::from(from);
+            if distance.signum() * i128::from(step.signum()) < 0 {
                 return Err("GENERATE_SERIES step has wrong sign".to_owned());
             }
-            let count = usize::try_from((to - from) / step).unwrap_or(usize::MAX);
+            let count = usize::try_from(distance / i128::from(step)).unwrap_or(usize::MAX);
             if count >= SERIES_MAX {
                 return Err("GENERATE_SERIES has too many elements".to_owned());
             }
@@ -248,4 +249,24 @@ fn tables(functions: &mut Functions) {
         };
         Ok(Datum::array((0..1 << present.len()).map(combination)))
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Functions, Surroundings};
+    use crate::datum::Datum;
+    use crate::types::SqlType;
+
+    #[test]
+    fn series_with_extreme_bounds_does_not_overflow() {
+        let functions = Functions::new(&Surroundings::default());
+        let kinds = [Some(SqlType::Bigint), Some(SqlType::Bigint)];
+        let resolved = functions.resolve("GENERATE_SERIES", &kinds).expect("a function");
+        let series = |from, to| (resolved.body)(&[Datum::Bigint(from), Datum::Bigint(to)]);
+        for (from, to) in [(0, i64::MIN), (i64::MIN, i64::MAX), (i64::MAX, i64::MIN)] {
+            assert_eq!(series(from, to), Err("GENERATE_SERIES has too many elements".to_owned()));
+        }
+        let expected = Datum::array([i64::MIN + 1, i64::MIN].map(Datum::Bigint));
+        assert_eq!(series(i64::MIN + 1, i64::MIN), Ok(expected));
+    }
 }
