@@ -120,7 +120,9 @@ impl ConfigProviders {
         match self.0.get(name) {
             None => Ok(None),
             Some(Provider::File { allowed }) => {
-                let text = read(Path::new(path), allowed)?;
+                let bytes = read(Path::new(path), allowed)?;
+                let text =
+                    ottla_text_files::decode(&bytes).map_err(|error| format!("{path}: {error}"))?;
                 let entries = ottla_text_files::properties::parse(&text)
                     .map_err(|mistake| format!("{path}: {mistake}"))?;
                 Ok(entries.into_iter().rfind(|entry| entry.key == key).map(|entry| entry.value))
@@ -131,7 +133,8 @@ impl ConfigProviders {
                 if key.contains('/') || !file.is_file() {
                     return Ok(None);
                 }
-                read(&file, allowed).map(Some)
+                let bytes = read(&file, allowed)?;
+                Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
             }
             Some(Provider::Environment { allowed }) => {
                 let is_allowed = |regex: &Regex| regex.is_match(key).unwrap_or(false);
@@ -142,7 +145,7 @@ impl ConfigProviders {
     }
 }
 
-fn read(path: &Path, allowed: &[PathBuf]) -> Result<String, String> {
+fn read(path: &Path, allowed: &[PathBuf]) -> Result<Vec<u8>, String> {
     let failed = |detail: String| format!("Could not read {}: {detail}", path.display());
     let real = path.canonicalize().map_err(|error| failed(error.to_string()))?;
     let is_inside =
@@ -150,8 +153,7 @@ fn read(path: &Path, allowed: &[PathBuf]) -> Result<String, String> {
     if !allowed.is_empty() && !allowed.iter().any(is_inside) {
         return Err(failed("the path is not in allowed.paths".to_owned()));
     }
-    let bytes = std::fs::read(&real).map_err(|error| failed(error.to_string()))?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    std::fs::read(&real).map_err(|error| failed(error.to_string()))
 }
 
 #[cfg(test)]
@@ -211,5 +213,23 @@ mod tests {
         look_up(&mut settings).expect("a file that is there");
         let expected = [("config.providers", "dir".to_owned()), ("k", "s3".to_owned())];
         assert_eq!(settings, properties(&expected));
+    }
+
+    #[test]
+    fn file_provider_decodes_windows_files() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let file = directory.path().join("db");
+        let content = "\u{feff}user=me\r\npassword=s3\r\n";
+        std::fs::write(&file, content).expect("written");
+        let mut settings = properties(&[
+            ("config.providers", "file,dir".to_owned()),
+            ("config.providers.file.class", "FileConfigProvider".to_owned()),
+            ("config.providers.dir.class", "DirectoryConfigProvider".to_owned()),
+            ("login", format!("${{file:{0}:user}}:${{file:{0}:password}}", file.display())),
+            ("verbatim", format!("${{dir:{}:db}}", directory.path().display())),
+        ]);
+        look_up(&mut settings).expect("a readable file");
+        assert_eq!(settings["login"], "me:s3");
+        assert_eq!(settings["verbatim"], content);
     }
 }
