@@ -199,7 +199,8 @@ fn address(url: &str, usual: Option<&HeaderValue>) -> Result<Address, ConfigErro
         None => (None, authority),
     };
     if authority.is_empty() {
-        return Err(ConfigError(format!("schema.registry.url has no host: {url}")));
+        // The message omits the URL, which may contain a password.
+        return Err(ConfigError("schema.registry.url has no host".to_owned()));
     }
     let own = own_info.map(|info| authorization(&info));
     let url = format!("{scheme}://{authority}/{path}").trim_end_matches('/').to_owned();
@@ -258,5 +259,13 @@ mod tests {
         assert!(addresses[0].authorization.as_ref().is_some_and(|value| value == "Bearer t"));
         assert!(read("").is_err());
         assert!(read("schema.registry.url=http://a:1 http.read.timeout.ms=soon").is_err());
+    }
+
+    #[test]
+    fn missing_host_error_omits_the_password() {
+        let Err(ConfigError(message)) = address("https://user:xyzzy@/path", None) else {
+            panic!("expected an error")
+        };
+        assert!(message.contains("has no host") && !message.contains("xyzzy"), "{message}");
     }
 }
