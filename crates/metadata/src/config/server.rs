@@ -117,7 +117,7 @@ impl ServerConfig {
         notices.extend(config.repeated_items());
         if config.list(broker::PROTOCOLS).iter().any(|protocol| protocol == "share") {
             notices.push(Notice::Warn(format!(
-                "share in {} has no effect: this version of Ottla has no share groups",
+                "share in {} has no effect: the share.version feature enables share groups",
                 broker::PROTOCOLS
             )));
         }
@@ -345,6 +345,7 @@ mod tests {
         let file = "group.coordinator.rebalance.protocols=classic,consumer,streams,share";
         let (_, notices) = ServerConfig::new(parse(file)).expect("valid");
         assert!(matches!(&notices[..], [Notice::Warn(text)] if text.starts_with("share in ")));
+        assert!(matches!(&notices[0], Notice::Warn(text) if text.contains("share.version")));
     }
 
     #[test]
