@@ -30,7 +30,7 @@ const PREFIXES: [&str; 10] = [
 /// The setting that controls whether missing internal topics are created.
 pub const CREATES_INTERNAL_TOPICS: &str = "internal.topics.automatic.creation.enable";
 
-/// Settings of a worker.
+/// Worker settings.
 #[derive(Clone)]
 pub struct WorkerConfig {
     /// All raw properties, for configuring clients and converters.

@@ -228,8 +228,8 @@ mod tests {
 
     use super::*;
 
-    /// Responds with the connection number. As exceptions, `/silent` gets no response, `/secure`
-    /// gets a TLS server's response, and `/lost` succeeds only on a new connection.
+    /// Responds with the connection number. Special cases: `/silent` never responds, `/secure`
+    /// returns a TLS alert, and `/lost` succeeds only on a new connection.
     async fn answer(mut stream: TcpStream, number: usize) {
         let mut head = Vec::new();
         let mut is_new = true;

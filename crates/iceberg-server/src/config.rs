@@ -1,4 +1,4 @@
-//! Settings of the table writers and of the node's REST catalog.
+//! Settings for the table writers and the node's REST catalog.
 
 use std::collections::BTreeMap;
 
@@ -77,7 +77,7 @@ pub struct CatalogConfig {
     pub(crate) store: StoreSettings,
     pub(crate) listener: Address,
     pub(crate) https: Option<Https>,
-    /// Settings of the Kafka clients that act on behalf of the catalog's users.
+    /// Settings for the Kafka clients that act on behalf of the catalog's users.
     pub(crate) users: Properties,
     /// The object storage endpoint advertised to readers, or `None` for Amazon S3.
     pub(crate) endpoint: Option<String>,

@@ -8,7 +8,8 @@
 //!     writer.append(&record).await?
 //! when the interval is over, or writer.is_full():
 //!     while let Some(commit) = writer.commit(&table, now).await? {
-//!         table = the catalog's answer to the commit; after a refusal or no answer, the table loaded again
+//!         table = the catalog's response to the commit; after a rejection or no response, the
+//! table loaded again
 //!     }
 //!     now and then: upkeep, whose commits the writer follows by itself
 //! after any error: drop the writer, load the table, begin again

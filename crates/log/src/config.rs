@@ -1,7 +1,7 @@
 //! Per-log settings, with Kafka's names and defaults.
 use ottla_wire::records::{Compression, CompressionType, TimestampType};
 
-/// Settings of a log; [`crate::Log::update_config`] changes them.
+/// Log settings; [`crate::Log::update_config`] changes them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogConfig {
     /// `segment.bytes`: the maximum size of a segment.

@@ -45,7 +45,7 @@ struct UnreportedFailure {
 }
 
 impl DirectoryWatch {
-    /// Starts the thread, which runs until [`ReplicaManager::stop_directory_news`] is called.
+    /// Starts the thread, which runs until [`ReplicaManager::stop_directory_events`] is called.
     ///
     /// # Errors
     /// The thread cannot be spawned.

@@ -58,7 +58,7 @@ impl MetaProperties {
                     properties.node_id = Some(node_id);
                 }
                 "directory.id" => properties.directory_id = Some(value.to_owned()),
-                // Unknown keys are ignored, as in Kafka.
+                // Unknown properties are ignored, as in Kafka.
                 _ => {}
             }
         }

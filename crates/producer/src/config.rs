@@ -44,7 +44,7 @@ pub enum Partitioning {
     RoundRobin,
 }
 
-/// Settings of a producer.
+/// Producer settings.
 #[derive(Clone, Debug)]
 pub struct ProducerConfig {
     /// Connection and retry settings.

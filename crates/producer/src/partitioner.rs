@@ -175,7 +175,7 @@ mod tests {
         // bytes, batch complete, chance, chosen before
         let cases = [
             (60, false, 1, 1),
-            (60, false, 2, 1), // 120 bytes, but the batch goes on
+            (60, false, 2, 1), // 120 bytes, but the batch is still open
             (10, true, 2, 1),  // complete: move on
             (200, false, 2, 2),
             (1, false, 0, 0), // twice the size: moved on without waiting

@@ -5,7 +5,7 @@ use ottla_wire::Uuid;
 use crate::replica::{Address, Endpoints, ReplicaKey};
 use crate::voter_set::{VersionRange, Voter};
 
-/// Settings of a replica.
+/// Replica settings.
 #[derive(Clone, Debug)]
 pub struct QuorumConfig {
     pub cluster_id: String,

@@ -18,7 +18,7 @@ const CAUGHT_UP_MS: i64 = 60 * 60 * 1000;
 /// oldest fetch gets an empty response.
 pub(crate) const PARKED_FETCHES_MAX: usize = 10_000;
 
-/// State of a leader.
+/// Leader state.
 #[derive(Clone, Debug)]
 pub(crate) struct Leader {
     own_key: ReplicaKey,

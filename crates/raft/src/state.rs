@@ -10,7 +10,7 @@ use crate::log_index::LogPosition;
 use crate::replica::{Endpoints, ReplicaKey};
 use crate::voter_set::VoterSet;
 
-/// State of a replica. An observer is unattached or a follower.
+/// Replica state. An observer is unattached or a follower.
 #[derive(Clone, Debug)]
 pub(crate) enum State {
     /// Looks for the leader. A voter stands for election at `election_at`.

@@ -85,8 +85,8 @@ pub enum ParsedSchema {
 impl ParsedSchema {
     /// Parses `text`, resolving its references against `dependencies`.
     ///
-    /// Set `new` for a schema that is about to be registered. This validates names, default values
-    /// and types, which existing schemas may not satisfy.
+    /// Set `new` for a schema that is about to be registered. This enables checks on names,
+    /// defaults and types that existing schemas might fail.
     ///
     /// # Errors
     /// Fails if the text is not a valid schema of this format, or a reference cannot be resolved.

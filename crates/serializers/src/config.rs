@@ -50,7 +50,7 @@ impl Field {
     }
 }
 
-/// Settings of a [`Serializer`](crate::Serializer).
+/// [`Serializer`](crate::Serializer) settings.
 #[derive(Clone, Debug)]
 pub struct SerializerConfig {
     /// Whether the serializer writes keys or values.

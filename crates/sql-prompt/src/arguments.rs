@@ -59,7 +59,7 @@ pub(crate) struct Arguments {
     pub format: Format,
     pub variables: Vec<(String, String)>,
     pub properties: Vec<(String, String)>,
-    /// Value of the `Authorization` header.
+    /// `Authorization` header value.
     pub authorization: Option<HeaderValue>,
     /// The `ssl.…` settings.
     pub ssl: BTreeMap<String, String>,

@@ -70,7 +70,7 @@ impl Lines {
 pub(crate) struct Server {
     /// Base URL without a trailing slash.
     pub url: String,
-    /// Value of the `Authorization` header.
+    /// `Authorization` header value.
     authorization: Option<HeaderValue>,
     /// The `ssl.…` settings for `https://` URLs.
     ssl: BTreeMap<String, String>,

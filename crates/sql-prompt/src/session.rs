@@ -21,7 +21,7 @@ const FIRST_ROWS_MAX: usize = 200;
 /// Maximum nesting depth of scripts.
 const SCRIPTS_MAX: usize = 20;
 
-/// State of a prompt or a script.
+/// State for an interactive session or a script run.
 pub(crate) struct Session {
     pub server: Server,
     pub format: Format,
@@ -86,7 +86,7 @@ impl Session {
 
     /// Runs statements in order. Ctrl-C interrupts them, which is an error unless `is_interactive` is set.
     pub async fn run(&mut self, text: &str, is_interactive: bool) -> Result<(), Failure> {
-        // Scripts interrupted by Ctrl-C did not decrement the depth.
+        // Reset the depth, because Ctrl-C can interrupt a script before the depth is decremented.
         self.scripts = 0;
         for (start, end) in statements(text) {
             let statement = text[start..end].trim();

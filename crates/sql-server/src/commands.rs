@@ -49,7 +49,7 @@ pub(crate) struct Command {
     pub id: String,
     /// Statement text, including the semicolon.
     pub statement: String,
-    /// Settings of the session.
+    /// Session settings.
     pub properties: BTreeMap<String, String>,
     /// Sizes of the statement's topics at the time. Replay must give the same result even if the
     /// topics have been deleted.

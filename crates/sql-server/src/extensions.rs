@@ -65,7 +65,7 @@ impl Kind {
     }
 }
 
-/// A function as its module declares it.
+/// A function signature declared by a module.
 struct Declared {
     name: String,
     parameters: Vec<Kind>,
@@ -125,7 +125,7 @@ impl Extension {
 impl Running {
     fn memory(&self) -> Result<Memory, String> {
         let memory = self.instance.get_memory(&self.store, "memory");
-        memory.ok_or_else(|| "the module has no memory".to_owned())
+        memory.ok_or_else(|| "the module does not export \"memory\"".to_owned())
     }
 
     fn call(&mut self, function: &Declared, arguments: &[Datum]) -> Result<Datum, String> {
@@ -189,7 +189,7 @@ impl Running {
             .call(&mut self.store, &[Val::I32(length)], &mut place)
             .map_err(|error| error.to_string())?;
         let Val::I32(place) = place[0] else {
-            return Err(format!("{ALLOCATE} returned no memory"));
+            return Err(format!("{ALLOCATE} did not return an i32 pointer"));
         };
         let memory = self.memory()?;
         memory
@@ -229,12 +229,12 @@ fn add(module: &[u8], functions: &mut Functions) -> Result<Vec<String>, String> 
     let lines =
         lines.lines().map(|line| line.trim_matches(['\0', ' '])).filter(|line| !line.is_empty());
     let extension = Arc::new(Extension { module, idle: Mutex::default() });
-    // Reject a module that cannot be instantiated now, instead of at the first record.
+    // Instantiate the module now, so that a bad module fails at load time, not on the first record.
     extension.start()?;
     let mut names = Vec::new();
     for line in lines {
         let function = declared(line).ok_or_else(|| {
-            format!("section {SECTION}: {line:?} is not a declaration such as SHOUT(STRING) STRING")
+            format!("section {SECTION}: invalid line {line:?}; expected NAME(TYPE, ...) TYPE")
         })?;
         if functions.is_known(&function.name) {
             return Err(format!("a function named {} already exists", function.name));

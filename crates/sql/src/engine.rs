@@ -140,7 +140,7 @@ pub struct Engine {
     pub catalog: Catalog,
     /// Function registry.
     pub functions: Functions,
-    /// Settings of the session.
+    /// Session settings.
     pub settings: Settings,
     /// Topics of the cluster.
     pub topics: BTreeMap<String, TopicSize>,

@@ -18,7 +18,7 @@ pub struct Metric {
     pub value: MetricValue,
 }
 
-/// Value of a [`Metric`].
+/// [`Metric`] value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum MetricValue {
     /// A measurement.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// State of a [`KafkaStreams`](crate::KafkaStreams).
+/// [`KafkaStreams`](crate::KafkaStreams) state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum State {
@@ -80,7 +80,7 @@ impl fmt::Display for State {
     }
 }
 
-/// State of a stream thread.
+/// Stream thread state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ThreadState {
     /// Has no tasks yet, or waits for them to be restored.

@@ -67,7 +67,7 @@ pub struct Session {
     certificate: Option<Vec<u8>>,
 }
 
-/// Contents of a record.
+/// Record contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Content {
     /// Application data in this byte range.

@@ -20,7 +20,7 @@ const VALUE_VERSION: i16 = 1;
 /// A record in the log of a transaction coordinator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
-    /// State of a transactional id, or its removal.
+    /// Transactional id state, or its removal.
     Transaction {
         key: TransactionLogKey,
         value: Option<TransactionLogValue>,

@@ -15,7 +15,7 @@ use super::request::Partitions;
 pub(super) const NO_ID: i64 = -1;
 pub(super) const NO_EPOCH: i16 = -1;
 
-/// State of a transaction.
+/// Transaction state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
     Empty,

@@ -488,7 +488,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Starts a lap that invalidates all earlier laps, and syncs its header.
+    /// Starts a file generation that invalidates all earlier generations, and syncs its header.
     fn begin_lap(&self, writer: &mut Writer) -> Result<()> {
         let mut ring = self.ring.lock();
         let Some(header) = ring.advance() else {

@@ -1,12 +1,12 @@
 //! The file format of the write-ahead log (WAL). This module performs no I/O.
 //!
 //! The first block of a file holds its header. Commits follow, each aligned to a block boundary, so
-//! no block is written twice in a lap (one use of a file) and acknowledged data is never rewritten.
-//! A commit contains entries and is covered by a single CRC, which makes it atomic. Integers are
-//! big-endian.
+//! no block is written twice in a generation (one use of a file, `lap` in the code) and
+//! acknowledged data is never rewritten. A commit contains entries and is covered by a single CRC,
+//! which makes it atomic. Integers are big-endian.
 //!
-//! Every commit includes the directory ID, the lap and a sequence number, so data from an earlier
-//! lap or another directory is never mistaken for a valid commit.
+//! Every commit includes the directory ID, the generation and a sequence number, so data from an
+//! earlier generation or another directory is never mistaken for a valid commit.
 use ottla_wire::Uuid;
 use ottla_wire::records::crc32c;
 
@@ -35,9 +35,9 @@ pub struct LogKey {
 pub(crate) struct FileHeader {
     /// `directory.id` of the directory that owns the WAL.
     pub(crate) directory_id: Uuid,
-    /// Incremented each time a file is started or reused.
+    /// The file generation, incremented each time a file is started or reused.
     pub(crate) lap: u64,
-    /// The first lap that recovery must read.
+    /// The first generation that recovery must read.
     pub(crate) oldest_lap: u64,
     /// Sequence number of the file's first commit.
     pub(crate) first_sequence: u64,
@@ -84,12 +84,12 @@ impl FileHeader {
     }
 }
 
-/// Directory, lap and sequence of a commit.
+/// Directory, generation and sequence of a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CommitId {
     pub(crate) directory_id: Uuid,
     pub(crate) lap: u64,
-    /// Numbers commits consecutively across laps.
+    /// Numbers commits consecutively across generations.
     pub(crate) sequence: u64,
 }
 

@@ -1,8 +1,8 @@
 //! Reads the write-ahead log (WAL) at startup.
 //!
-//! Reading starts at the oldest lap that was still needed and stops at the first incomplete commit.
-//! Neither that commit nor any later commit was acknowledged, because a write begins only after the
-//! previous write is on disk.
+//! Reading starts at the oldest live file generation (`lap`) and stops at the first incomplete
+//! commit. Neither that commit nor any later commit was acknowledged, because a write begins only
+//! after the previous write is on disk.
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use super::layout::{
 use super::recovery::{JournalPosition, LogPlan, RecoveryPlan};
 use crate::error::{Error, Result};
 
-/// Laps and sequence numbers above this limit are treated as corrupt.
+/// Generations and sequence numbers above this limit are treated as corrupt.
 const NUMBER_MAX: u64 = 1 << 62;
 /// Suffix given to a WAL file that belongs to another directory.
 const STRAY_SUFFIX: &str = "-stray";
@@ -74,8 +74,9 @@ impl Replay {
             let (lap, sequence) = found.largest_numbers(directory_id)?;
             last = (last.0.max(lap), last.1.max(sequence));
         }
-        // A crash during a multi-commit write may have persisted any of those commits, in this lap
-        // or at the start of the next. Skip ahead so that their numbers are never reused.
+        // A crash during a multi-commit write may have persisted any of those commits, in this
+        // generation or at the start of the next. Skip ahead so that their numbers are never
+        // reused.
         let largest = replay.files.values().map(|found| found.bytes).max().unwrap_or(0);
         let commits_max = largest / BLOCK_BYTES + 1;
         replay.next_sequence = last.1.saturating_add(2 * commits_max);
@@ -98,7 +99,7 @@ impl Replay {
         self.logs.get(&key)
     }
 
-    /// Reads the records of a planned append.
+    /// Reads the records for an append in the recovery plan.
     ///
     /// # Errors
     /// Fails on an I/O error.
@@ -138,12 +139,12 @@ impl Replay {
         (0..count).map(|slot| self.files.get(&slot).is_some_and(is_zeroed)).collect()
     }
 
-    /// Returns a lap and a sequence number that no commit has used.
+    /// Returns a generation and a sequence number that no commit has used.
     pub(crate) fn next(&self) -> (u64, u64) {
         (self.next_lap, self.next_sequence)
     }
 
-    /// Reads all laps that are still needed. Returns the first missing sequence number.
+    /// Reads all generations that are still needed. Returns the first missing sequence number.
     fn plan(&mut self, newest: &FileHeader) -> Result<u64> {
         let mut plan = RecoveryPlan::default();
         let mut sequence = None;
@@ -192,7 +193,7 @@ impl FoundFile {
             tracing::warn!(
                 path = %aside.display(),
                 "renaming a write-ahead log file that belongs to another log directory: its \
-                 records are not restored"
+                 records will not be restored"
             );
             disk.rename(&path, &aside).map_err(Error::io("rename", &path))?;
             return Ok(None);
@@ -200,7 +201,7 @@ impl FoundFile {
         Ok(Some(FoundFile { file, path, bytes, header }))
     }
 
-    /// Finds the highest lap and sequence number in a file without a header. Its commits are
+    /// Finds the highest generation and sequence number in a file without a header. Its commits are
     /// ignored, but their numbers must not be reused.
     fn largest_numbers(&self, directory_id: Uuid) -> Result<(u64, u64)> {
         let mut largest = (0, 0);
@@ -220,7 +221,7 @@ impl FoundFile {
 
     /// Adds every valid commit to `plan` and returns the next sequence number.
     fn plan(&self, slot: usize, plan: &mut RecoveryPlan) -> Result<u64> {
-        let header = self.header.expect("a file is read by its header's lap");
+        let header = self.header.expect("only files with a header are replayed");
         let FileHeader { directory_id, lap, first_sequence: mut sequence, .. } = header;
         let mut position = BLOCK_BYTES;
         let mut commit = Vec::new();
@@ -229,8 +230,8 @@ impl FoundFile {
             let Some(entries) = self.read_commit(position, id, &mut commit)? else { break };
             if take_entries(entries, slot, position, plan).is_none() {
                 let path = self.path.display();
-                tracing::error!(%path, position, "invalid entries in a write-ahead log commit with a valid checksum: later \
-                     commits are not restored");
+                tracing::error!(%path, position, "write-ahead log commit has a valid checksum but invalid entries; later \
+                     commits will not be restored");
                 break;
             }
             position += padded(commit.len() as u64);

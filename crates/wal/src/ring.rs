@@ -10,7 +10,7 @@ use ottla_wire::Uuid;
 /// State of one file.
 #[derive(Debug, Default)]
 struct Slot {
-    /// The file's lap, or `None` if it has not been used since startup.
+    /// The file's generation, or `None` if it has not been used since startup.
     lap: Option<u64>,
     /// The offset up to which each log must flush before the file can be reused.
     needs: HashMap<LogKey, i64>,
@@ -35,8 +35,8 @@ pub(crate) struct Ring {
 }
 
 impl Ring {
-    /// Creates a ring whose first lap is `next_lap`. `zeroed` indicates for each file whether it
-    /// has been fully written.
+    /// Creates a ring whose first generation is `next_lap`. `zeroed` indicates for each file
+    /// whether it has been fully written.
     pub(crate) fn new(
         directory_id: Uuid,
         file_bytes: u64,

@@ -114,7 +114,8 @@ impl Toolchain {
             let bin = self.sysroot.join("bin");
             command.arg("-Zbuild-std").env("RUSTC_BOOTSTRAP", "1");
             // `cargo xtask` inherits variables that lead back to rustup's toolchain. That includes the library
-            // path, because rustc derives its sysroot from the place where it finds its own libraries.
+            // path, because rustc derives its sysroot from the directory where it finds its own
+            // libraries.
             command.env("CARGO", bin.join("cargo")).env("RUSTC", bin.join("rustc"));
             command.env_remove("RUSTUP_TOOLCHAIN").env_remove("LD_LIBRARY_PATH");
             folders.insert(0, bin);

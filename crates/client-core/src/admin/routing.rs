@@ -95,8 +95,8 @@ impl Admin {
         self.send_to_controller_versioned(least, &|_| request.clone(), codes).await
     }
 
-    /// Like [`send_to_controller`](Self::ask_controller), for requests whose fields depend on the
-    /// version.
+    /// Like [`send_to_controller`](Self::send_to_controller), for requests whose fields depend on
+    /// the version.
     pub(super) async fn send_to_controller_versioned<R: Request>(
         &self,
         least: i16,

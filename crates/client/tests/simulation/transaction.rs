@@ -14,7 +14,7 @@ use crate::coordinator::refusal;
 
 const PRODUCER_ID: i64 = 77;
 
-/// State of the transactional id.
+/// Transactional id state.
 #[derive(Default)]
 pub struct Transaction {
     /// `transaction.version`.

@@ -1,9 +1,9 @@
 //! Makes a throttled login wait for the logins in progress before it is rejected.
 //!
-//! The [`LoginThrottle`](super::Brake) counts a login in progress as failed, so that parallel guesses gain
-//! nothing. A throttled login therefore waits while its user or address has logins in progress, and
-//! checks the throttle again whenever one finishes. Only the throttle admits a login, so waiting
-//! allows no more guesses than retrying does.
+//! The [`LoginThrottle`](super::LoginThrottle) counts a login in progress as failed, so that
+//! parallel guesses gain nothing. A throttled login therefore waits while its user or address has
+//! logins in progress, and checks the throttle again whenever one finishes. Only the throttle
+//! admits a login, so waiting allows no more guesses than retrying does.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

@@ -39,9 +39,9 @@ pub enum Value {
     Map(Vec<(Value, Value)>),
     /// A structure with named fields.
     Struct(Struct),
-    /// Value of the logical type `Decimal`.
+    /// A `Decimal` logical value.
     Decimal(Decimal),
-    /// Value of the logical types `Date`, `Time` and `Timestamp`: milliseconds since 1970, UTC.
+    /// A `Date`, `Time` or `Timestamp` logical value: milliseconds since 1970, UTC.
     Date(i64),
 }
 

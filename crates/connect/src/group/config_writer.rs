@@ -23,7 +23,7 @@ const UNPRIVILEGED_KEY_PREFIXES: [&str; 2] = ["target-state-", "logger-cluster-"
 /// Writes to the config topic, and waits until the records are read back.
 pub struct ConfigWriter {
     log: Arc<TopicLog>,
-    /// Settings of the leader's producer; `None` where it writes without transactions.
+    /// The leader's producer settings; `None` where it writes without transactions.
     leader: Option<ProducerConfig>,
     /// The leader's producer, while this worker leads.
     producer: Mutex<Option<Producer>>,

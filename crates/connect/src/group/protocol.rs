@@ -28,7 +28,7 @@ pub struct MemberMetadata {
     pub config_topic: String,
 }
 
-/// Assignment of a member, as the leader sends it.
+/// A member's assignment, as the leader sends it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberAssignment {
     /// Whether the leader is behind on the config topic, in which case all members must rejoin. An

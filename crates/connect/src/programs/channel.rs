@@ -35,7 +35,7 @@ pub struct Channel {
     stream: Option<UnixStream>,
     child: Option<Child>,
     pub codec: Codec,
-    /// Rest of the last request, still to be written.
+    /// Unwritten bytes of the last request.
     outgoing: BytesMut,
     /// Bytes received after the last complete response.
     incoming: BytesMut,

@@ -30,7 +30,7 @@ const ADMIN_LISTENERS: &str = "admin.listeners";
 const HTTPS: &str = "listeners.https.";
 const ADMIN_HTTPS: &str = "admin.listeners.https.";
 
-/// Settings of the REST interface.
+/// REST API settings.
 #[derive(Clone, Debug, Default)]
 pub struct RestConfig {
     pub listeners: Vec<Address>,

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 
 use super::TaskId;
 
-/// State of a connector or a task.
+/// Connector or task state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     Unassigned,

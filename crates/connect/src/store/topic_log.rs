@@ -200,7 +200,7 @@ fn not_prepared(topic: &str, key: &str, error: &dyn std::fmt::Display) -> Connec
 /// Creates a topic. Returns false if it is there already.
 ///
 /// # Errors
-/// The cluster can't be reached or refuses the topic.
+/// The cluster can't be reached or rejects the topic.
 pub async fn create(admin: &Admin, topic: &InternalTopic, key: &str) -> Result<bool, ConnectError> {
     let name = &topic.name;
     let failed = |error: &dyn std::fmt::Display| not_prepared(name, key, error);

@@ -160,7 +160,7 @@ pub fn zoned_time(text: &str) -> Option<String> {
     Some(format!("{}{point}{fraction}Z", clock(us)))
 }
 
-/// Parts of an interval.
+/// Interval components.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Interval {
     years: i64,

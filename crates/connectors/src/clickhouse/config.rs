@@ -91,7 +91,7 @@ pub fn definition() -> ConfigDef {
 /// Database and name of a table.
 pub type Table = (String, String);
 
-/// Settings of a task.
+/// Task settings.
 pub struct SinkConfig {
     pub settings: Settings,
     pub is_encrypted: bool,

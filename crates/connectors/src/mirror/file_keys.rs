@@ -62,7 +62,7 @@ const WORKER_PREFIXES: [&str; 9] = [
     "config.providers",
 ];
 
-/// Settings of the internal REST server, besides `listeners.https.*`.
+/// Internal REST server settings, besides `listeners.https.*`.
 const REST_KEYS: [&str; 6] = [
     "listeners",
     "rest.advertised.host.name",

@@ -180,7 +180,7 @@ fn server(uri: &str) -> Result<(Address, bool), String> {
     }
 }
 
-/// Settings of a connection.
+/// Connection settings.
 #[derive(Debug)]
 pub struct ClientConfig {
     pub servers: Vec<(Address, Option<ClientTls>)>,

@@ -35,7 +35,7 @@ pub enum Step {
     Completed = 0x70,
 }
 
-/// Contents of a PUBLISH.
+/// PUBLISH packet contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
     pub topic: String,
@@ -150,7 +150,7 @@ fn packet(out: &mut Vec<u8>, first: u8, body: &[u8], payload: &[u8]) {
 #[derive(Debug, Default)]
 pub struct Decoder {
     pub buffer: BytesMut,
-    /// Rest of an oversized packet.
+    /// Remaining bytes of an oversized packet.
     bytes_to_skip: usize,
 }
 

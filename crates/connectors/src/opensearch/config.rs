@@ -48,7 +48,7 @@ pub enum Routing {
     Value(String),
 }
 
-/// Settings of a task.
+/// Task settings.
 #[derive(Clone, Debug)]
 pub struct SinkConfig {
     pub vendor: Vendor,

@@ -1,5 +1,4 @@
-//! Shared test records, and task tests against a mock for responses that a real server returns only
-//! under load.
+//! Shared test records and sink task tests. A mock simulates the responses of an overloaded server.
 
 use std::sync::Arc;
 

@@ -12,7 +12,7 @@ use ottla_tls::TlsFailure;
 const SHOWN_CHARACTERS_MAX: usize = 500;
 
 /// The failure of one attempt. Create it from a [`ConnectError`] or an [`HttpError`], or with
-/// [`from_response`](Self::of_answer).
+/// [`from_response`](Self::from_response).
 #[derive(Clone, Debug)]
 pub struct Failure {
     /// Retriable if the failure is transient.

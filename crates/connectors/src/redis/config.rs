@@ -158,7 +158,7 @@ fn writing_keys() -> Vec<ConfigKey> {
     ]
 }
 
-/// Settings of a task.
+/// Task settings.
 #[derive(Debug)]
 pub struct SinkConfig {
     pub server: Server,

@@ -24,7 +24,8 @@ const TRANSIENT: [&str; 11] = [
 pub enum Cause {
     /// A temporary state of the server.
     Transient,
-    /// Settings of the connector or the server, with a hint. Every record would get the same error.
+    /// A connector or server configuration error, with a hint. Every record would get the same
+    /// error.
     Settings(&'static str),
     /// The command itself.
     Command,

@@ -7,7 +7,7 @@ use ottla_tool_options::options::Stop;
 use ottla_wire::records::RecordHeader;
 use regex::bytes::Regex;
 
-/// Settings of the line reader.
+/// Line reader settings.
 #[derive(Debug)]
 pub(super) struct LineReader {
     topic: String,

@@ -93,8 +93,8 @@ impl Controller {
     }
 
     /// Bumps each partition's leader epoch when the topic stops being diskless. This invalidates
-    /// the claims in object storage, so that they cannot justify a failover. Re-enabling diskless
-    /// mode bumps the epoch again, which [`crate::is_whole_in_store`] relies on.
+    /// the leaders' claims in object storage, so a failover cannot rely on them. Re-enabling
+    /// diskless mode bumps the epoch again, which [`crate::is_whole_in_store`] relies on.
     pub(super) fn end_claims(
         &self,
         topic: &str,
@@ -105,8 +105,8 @@ impl Controller {
         let Some(topic) = self.image.topics.by_name(topic).filter(|_| is_switched) else {
             return Vec::new();
         };
-        // If diskless mode was disabled earlier, the partition's epoch is above 0, and all
-        // partitions of the topic fit in one request at the time.
+        // Disabling diskless mode bumps every epoch in one request. An old claim is therefore
+        // possible only if the epoch is above 0 and the index is within the per-request limit.
         let may_have_claim = |index: i32, partition: &PartitionImage| {
             is_diskless(before)
                 || (partition.leader_epoch > 0

@@ -51,7 +51,7 @@ impl Span {
     }
 }
 
-/// State of a shard.
+/// Shard state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     Loading,

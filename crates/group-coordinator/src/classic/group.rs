@@ -22,7 +22,7 @@ use super::protocols::SupportedProtocols;
 /// The protocol type of Kafka consumers. The coordinator parses member metadata only for this type.
 const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
-/// State of a classic group, as in Kafka.
+/// Classic group state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
     /// No members; offsets may remain.

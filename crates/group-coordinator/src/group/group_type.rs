@@ -10,7 +10,7 @@ use crate::request::Response;
 use crate::share::{self, ShareGroup};
 use crate::streams::{self, StreamsGroup};
 
-/// State of a group.
+/// Group state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
     Classic(classic::State),

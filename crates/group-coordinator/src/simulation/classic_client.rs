@@ -9,7 +9,7 @@ use ottla_wire::records::ProducerEpoch;
 use super::commits::Transaction;
 use crate::harness::join_request;
 
-/// State of the client's membership.
+/// The client's membership state.
 #[derive(Clone, Debug)]
 pub(super) enum Phase {
     Out,

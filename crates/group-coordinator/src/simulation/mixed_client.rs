@@ -21,7 +21,7 @@ use crate::harness::{GROUP, join_request, protocol, topic_id};
 /// The topic that all members subscribe to.
 pub(super) const TOPIC: &str = "t";
 
-/// State of a client of the classic protocol.
+/// Classic protocol client state.
 #[derive(Clone, Debug)]
 pub(super) enum Classic {
     Out,

@@ -33,7 +33,7 @@ const KNOWN_MAX: usize = 10_000;
 /// tokens.
 const KNOWN_OF_USER: usize = KNOWN_MAX / 10;
 
-/// Settings of the per-user clients. Timeouts are short, because an HTTP request is waiting.
+/// Per-user client settings. Timeouts are short, because an HTTP request is waiting.
 const CLIENT_DEFAULTS: [(&str, &str); 3] = [
     ("client.id", "ottla-catalog"),
     ("request.timeout.ms", "10000"),

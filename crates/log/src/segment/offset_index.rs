@@ -105,7 +105,7 @@ impl OffsetIndex {
 pub(super) fn decode(base_offset: i64, entry: &[u8; ENTRY_BYTES]) -> OffsetPosition {
     let (relative, position) = entry.split_at(4);
     let number = |bytes: &[u8]| {
-        u32::from_be_bytes(bytes.try_into().expect("an entry is two times four bytes"))
+        u32::from_be_bytes(bytes.try_into().expect("an entry has two 4-byte fields"))
     };
     OffsetPosition {
         offset: base_offset.saturating_add(i64::from(number(relative))),

@@ -123,7 +123,7 @@ fn encode(record: &impl Message) -> Option<Bytes> {
     record.encode_to_bytes(0).ok()
 }
 
-/// Contents of a snapshot.
+/// Snapshot contents.
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     pub(crate) records: Vec<MetadataRecord>,

@@ -62,7 +62,7 @@ pub struct ReplicaParts {
     pub static_voters: VoterSet,
     /// True for a standalone node, whose configuration lists no other node.
     pub is_by_itself: bool,
-    /// Settings of the controller; `None` on a node without that role.
+    /// Controller settings; `None` on a node without that role.
     pub controller: Option<Settings>,
     /// For timestamps.
     pub clock: Arc<dyn Clock>,

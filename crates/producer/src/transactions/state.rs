@@ -1,6 +1,6 @@
 //! The states of a transactional producer, named as in the Java client.
 
-/// State of a transactional producer.
+/// Transactional producer state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     /// `init_transactions` has not been called, or was rejected.

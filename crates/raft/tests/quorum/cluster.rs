@@ -49,7 +49,7 @@ enum SimEvent {
     },
 }
 
-/// State of the network.
+/// Network state.
 #[derive(Debug, Default)]
 pub struct Links {
     /// Pairs of sender and receiver whose messages are lost.

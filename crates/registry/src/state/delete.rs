@@ -42,7 +42,7 @@ impl Registry {
             return Err(RegistryError::new(ErrorCode::SubjectNotSoftDeleted, message));
         }
         if permanent {
-            // The newest first, since later versions may refer to earlier ones.
+            // Delete the newest version first, since later versions may refer to earlier ones.
             let gone = numbers.iter().rev().map(|number| gone(&subject, *number));
             let mut records: Vec<Record> = [self.last_ids()].into_iter().chain(gone).collect();
             records.extend(self.without_settings(&subject));

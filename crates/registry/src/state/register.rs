@@ -375,8 +375,8 @@ impl Registry {
                 matches!(known, Some(Ok(ParsedSchema::Avro(known))) if known.resolved_text() == text)
             });
         }
-        // A schema that was registered without normalization still matches if the normalized texts
-        // are equal.
+        // A schema that was registered without normalization still matches if the normalized
+        // strings are equal.
         if found.is_none() && normalize {
             let normalized = parsed.normalized_text();
             found = stored().find(|(_, known)| {

@@ -31,8 +31,8 @@ pub struct Registry {
     pub(super) written_ms: HashMap<(Subject, i32), i64>,
     /// Versions whose records cannot be read.
     pub(super) unread: BTreeSet<(Subject, i32)>,
-    /// Cache of canonical texts, with `None` if the stored text is already canonical. The key
-    /// includes the schema type, because the GUID does not cover it.
+    /// Cache of canonical schema strings, with `None` if the stored string is already canonical.
+    /// The key includes the schema type, because the GUID does not cover it.
     pub(super) canonical_texts: Arc<Mutex<HashMap<(SchemaType, Guid), Option<Arc<str>>>>>,
 }
 

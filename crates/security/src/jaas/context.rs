@@ -6,7 +6,7 @@ use super::module::{JaasError, LoginModule, is_flag};
 use super::tokens::{Token, Tokens};
 use crate::sasl::Mechanism;
 
-/// The client's setting, and the suffix of the server's settings.
+/// The setting name. Clients use it as is; servers add a prefix.
 const CONFIG: &str = "sasl.jaas.config";
 
 /// A JAAS file as named by `java.security.auth.login.config`, with `NAME { MODULE; MODULE; };` for

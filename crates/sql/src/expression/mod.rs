@@ -140,7 +140,7 @@ pub struct Compiler<'c> {
     pub columns: &'c [(String, SqlType)],
     /// Functions that may be called.
     pub functions: &'c Functions,
-    /// Settings of the session.
+    /// Session settings.
     pub settings: &'c Settings,
     /// Variables of the enclosing lambdas.
     variables: Vec<(String, Option<SqlType>)>,

@@ -53,7 +53,7 @@ pub struct AggregateInputs<'a> {
     pub arguments: &'a [SqlType],
     /// Values of the trailing constant arguments.
     pub constants: &'a [Datum],
-    /// Settings of the session.
+    /// Session settings.
     pub settings: &'a BTreeMap<String, String>,
 }
 

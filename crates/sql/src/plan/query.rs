@@ -22,7 +22,7 @@ pub struct Planner<'p> {
     pub catalog: &'p Catalog,
     /// Function registry.
     pub functions: &'p Functions,
-    /// Settings of the session.
+    /// Session settings.
     pub settings: &'p Settings,
 }
 

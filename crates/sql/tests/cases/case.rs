@@ -16,7 +16,7 @@ pub struct Case {
     pub json: Json,
     /// Statements with the format substituted.
     pub statements: Vec<String>,
-    /// Settings of the session.
+    /// Session settings.
     pub properties: Vec<(String, String)>,
 }
 

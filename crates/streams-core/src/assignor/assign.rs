@@ -18,7 +18,7 @@ use super::{
 use crate::error::Result;
 use crate::task::TaskId;
 
-/// Settings of the assignment.
+/// Assignor configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AssignmentConfig {
     /// `num.standby.replicas`.
@@ -39,7 +39,7 @@ pub struct AssignmentConfig {
     pub is_sticky: bool,
     /// Racks of clients and partitions.
     pub racks: RackAwareness,
-    /// Process of the group's leader, which starts the probing rebalance.
+    /// The group leader's process ID. The leader triggers the probing rebalance.
     pub leader: ProcessId,
     /// The current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
@@ -67,11 +67,12 @@ pub struct Assignment {
     /// Assignment of each member, by member id.
     pub members: BTreeMap<String, MemberAssignment>,
     /// Whether a follow-up rebalance is needed: immediately for tasks that change owner, or later
-    /// for tasks that are warming up. Members find the time in their [`AssignmentInfo`].
+    /// for tasks that are warming up. The scheduled time is sent in each member's
+    /// [`AssignmentInfo`].
     pub needs_rebalance: bool,
 }
 
-/// Assignment of a member.
+/// A member's assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberAssignment {
     /// The input partitions of the member's active tasks, sorted.
@@ -155,7 +156,7 @@ pub fn refuse(clients: &[ClientState], error_code: i32) -> Assignment {
     }
 }
 
-/// Parts that the assignments of all members share.
+/// Data shared by all member assignments.
 struct Distribution<'a> {
     tasks: &'a GroupedTasks,
     stateful: &'a BTreeSet<TaskId>,

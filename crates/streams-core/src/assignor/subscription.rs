@@ -26,7 +26,7 @@ pub struct SubscriptionInfo {
     pub version: i32,
     /// Highest version that the member supports.
     pub latest_supported_version: i32,
-    /// Process of the thread; [`ProcessId::default`] if the version is newer than ours.
+    /// The thread's process ID; [`ProcessId::default`] if the version is newer than ours.
     pub process_id: ProcessId,
     /// `application.server`, as `host:port`.
     pub user_endpoint: Option<String>,

@@ -13,7 +13,7 @@ pub(super) type Stamped = (Value, Option<i64>);
 /// Size of the timestamp prefix of a value.
 pub(super) const STAMP: usize = 8;
 
-/// Value of a row.
+/// Row value.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum RowValue {
     /// A value in its stored form.

@@ -20,7 +20,7 @@ use crate::state::ThreadState;
 use crate::state_dir::{OpenError, Positions, TaskState, TopicIds};
 use crate::task_assignor::ReceivedAssignment;
 
-/// State of a task on disk, and what remains to be restored.
+/// A task's on-disk state, and what remains to be restored.
 struct FoundState {
     state: Option<TaskState>,
     changelogs: Vec<Changelog>,

@@ -14,7 +14,7 @@ const CLUSTER: &str = "kafka-cluster";
 /// An error in the resources or ACLs on the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Mistake {
-    /// Reported together with the help.
+    /// Printed with the usage text.
     Usage(String),
     /// Reported as a runtime error.
     Work(String),

@@ -52,7 +52,7 @@ pub struct Options {
     keep: bool,
 }
 
-/// Parts of the command.
+/// The checks that the command can run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Part {
     /// Both libraries print the same topology description

@@ -96,7 +96,7 @@ pub struct SignalConfig {
     pub(super) deletes_marks: bool,
     pub(super) chunk_size: usize,
     pub(super) topic: String,
-    /// Settings of the signal consumer, if the `kafka` channel is in use.
+    /// Signal consumer settings, if the `kafka` channel is in use.
     pub(super) consumer: Option<Properties>,
     /// Warnings about signal channels that are configured but unusable.
     pub(super) unused: Vec<String>,

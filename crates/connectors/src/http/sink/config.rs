@@ -17,7 +17,7 @@ pub enum OnError {
     Ignore,
 }
 
-/// Settings of a task.
+/// Task settings.
 pub struct SinkConfig {
     pub api: Api,
     pub format: Format,

@@ -201,7 +201,7 @@ fn is_pointer(name: &str, value: &ConfigValue) -> Result<(), String> {
     }
 }
 
-/// Settings of the task.
+/// Task settings.
 pub struct SourceConfig {
     pub client: HttpClient,
     /// Host and port, for messages.

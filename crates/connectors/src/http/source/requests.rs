@@ -8,7 +8,7 @@ use super::offset::Offset;
 use super::template::Template;
 use crate::http::text::{headers, request};
 
-/// Parts of a request.
+/// Request parts.
 pub struct RequestFormat {
     pub method: Method,
     pub url: Template,

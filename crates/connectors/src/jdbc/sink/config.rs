@@ -177,7 +177,7 @@ fn common_keys() -> Vec<ConfigKey> {
     ]
 }
 
-/// Settings of a task.
+/// Task settings.
 #[derive(Clone, Debug)]
 pub struct SinkConfig {
     pub connector: String,

@@ -159,7 +159,7 @@ pub enum Beginning {
     },
 }
 
-/// Settings of a task.
+/// Task settings.
 pub struct SourceConfig {
     pub numbers: Numbers,
     /// If the incrementing column's name is empty, each table's auto-incremented column is used.

@@ -1,4 +1,4 @@
-//! Settings of the source, with Debezium's names and defaults. Pure.
+//! Source settings, with Debezium's names and defaults. Pure.
 
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ pub struct HistoryConfig {
     pub consumer: Properties,
 }
 
-/// Settings of a task.
+/// Task settings.
 pub struct SourceConfig {
     /// `mysql` or `mariadb`.
     pub connector: &'static str,

@@ -128,8 +128,8 @@ pub async fn table(
     })
 }
 
-/// Returns the table, or each of its leaf partitions, whose replica identity differs from
-/// `identity`, which is given in SQL.
+/// Checks the table (or its leaf partitions) and returns the tables whose replica identity is not
+/// `identity`, a SQL clause such as `FULL`.
 pub async fn other_identities(
     connection: &mut Connection,
     table: &Listed,
@@ -209,8 +209,8 @@ pub async fn slot(connection: &mut Connection, name: &str) -> Result<Option<Slot
     }))
 }
 
-/// Describes the client of a WAL sender process if the client has replied after `since`, a time on
-/// the server's clock. Always `None` before PostgreSQL 12.
+/// Returns the name and address of a WAL sender's client, if its last reply was after `since`
+/// (server time). Always `None` before PostgreSQL 12.
 pub async fn reader(
     connection: &mut Connection,
     pid: &str,

@@ -1,4 +1,4 @@
-//! Settings of the source, with Debezium's names and defaults. Pure.
+//! Source settings, with Debezium's names and defaults. Pure.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub enum PublicationMode {
     Disabled,
 }
 
-/// Settings of a task.
+/// Task settings.
 pub struct SourceConfig {
     pub server: Server,
     pub cdc: CdcConfig,

@@ -35,7 +35,7 @@ pub enum Piece<'a> {
     Keepalive { end: Lsn, wants_reply: bool },
 }
 
-/// Value of a column.
+/// Column value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cell {
     Null,

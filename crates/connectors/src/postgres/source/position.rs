@@ -5,7 +5,7 @@ use ottla_connect_api::json::Json;
 use super::pgoutput::Lsn;
 use crate::cdc::envelope::Operation;
 
-/// State of the initial snapshot.
+/// Initial snapshot state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Snapshot {
     Running,

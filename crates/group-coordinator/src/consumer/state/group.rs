@@ -14,7 +14,7 @@ use ottla_wire::Uuid;
 use super::member::{Assignment, Member};
 use super::soft_state::SoftState;
 
-/// State of a consumer group, as in Kafka.
+/// Consumer group state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
     /// No members; offsets may remain.

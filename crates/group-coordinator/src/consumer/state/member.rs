@@ -25,7 +25,7 @@ pub(crate) const LEAVE: i32 = -1;
 /// The epoch that a static member sends to leave temporarily.
 pub(crate) const LEAVE_STATIC: i32 = -2;
 
-/// State of a member's reconciliation.
+/// A member's reconciliation state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MemberState {
     /// The member has its target assignment.

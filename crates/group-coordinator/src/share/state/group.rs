@@ -11,7 +11,7 @@ use super::soft_state::SoftState;
 use super::state_partitions::StatePartitions;
 use crate::consumer::Assignment;
 
-/// State of a share group, as in Kafka.
+/// Share group state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
     /// No members.

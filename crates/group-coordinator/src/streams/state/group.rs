@@ -15,7 +15,7 @@ use super::soft_state::SoftState;
 use crate::streams::tasks::{TaskId, Tasks};
 use crate::streams::topology::Topology;
 
-/// State of a streams group, as in Kafka.
+/// Streams group state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
     /// No members; offsets may remain.

@@ -18,7 +18,7 @@ pub(in crate::streams) const LEAVE: i32 = -1;
 /// The epoch that a static member sends to leave temporarily.
 pub(in crate::streams) const LEAVE_STATIC: i32 = -2;
 
-/// State of a member's reconciliation.
+/// A member's reconciliation state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::streams) enum MemberState {
     /// The member has its target assignment.

@@ -1,10 +1,10 @@
-//! Settings of a topic with `remote.storage.enable=true`.
+//! Settings for a topic with `remote.storage.enable=true`.
 use crate::config::LogConfig;
 
 /// The value of `local.retention.*` that means to use `retention.*`.
 const AS_TOTAL: i64 = -2;
 
-/// Settings of a tiered log for [`crate::Log::set_tiering`], with Kafka's values and defaults.
+/// Tiered log settings for [`crate::Log::set_tiering`], with Kafka's values and defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tiering {
     /// `local.retention.ms`: -2 uses `retention.ms`, and -1 means no limit.

@@ -25,8 +25,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("10"),
         (Rule::Between(0, 10_000), Update::ClusterWide),
         Effect::Full,
-        "The minimum time between the starts of a broker's diskless uploads; a longer interval \
-         makes fewer requests but increases produce latency.",
+        "The minimum interval between a broker's diskless uploads, measured start to start. A \
+         longer interval means fewer requests but higher produce latency.",
     ),
     key(
         "ottla.iceberg.config",
@@ -88,7 +88,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The id of a bucket that is permanently lost, or none if the cluster has not recorded one; the cluster then accepts an empty bucket in its place, once.",
+        "Allows a one-time replacement of a permanently lost bucket with an empty one. Set it to \
+         the lost bucket's ID, or to the literal value none if no ID was recorded.",
     ),
     key(
         "ottla.remote.storage.sse",
@@ -96,7 +97,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The server-side encryption that every write to S3 requests, AES256 or aws:kms; the bucket's default applies when not set.",
+        "The server-side encryption for S3 writes: AES256 or aws:kms. If unset, the bucket's \
+         default applies.",
     ),
     key(
         "ottla.remote.storage.sse.kms.key.id",
@@ -313,7 +315,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("rsm.config."),
         (Rule::NonEmpty, Update::ReadOnly),
         Effect::Full,
-        "The prefix of the settings for Aiven's plugin, which can configure object storage \
+        "The prefix for Aiven plugin settings. You can use those settings \
          instead of ottla.remote.storage.url.",
     ),
     key(

@@ -27,7 +27,7 @@ pub enum Placement {
     Bytes,
 }
 
-/// Settings of the log directories.
+/// Log directory settings.
 #[derive(Clone, Copy, Debug)]
 pub struct DirectorySettings {
     /// `ottla.log.dir.placement`.

@@ -20,7 +20,7 @@ const PLAUSIBLE_TIMES_MS: std::ops::Range<i64> = 946_684_800_000..4_102_444_800_
 #[derive(Clone, Copy)]
 pub(super) struct Data<'a> {
     pub bytes: &'a [u8],
-    /// Value of the record's header with the schema id.
+    /// The record's schema ID header value.
     pub id_header: Option<&'a [u8]>,
     pub schemas: &'a dyn Schemas,
 }

@@ -227,8 +227,8 @@ async fn remote_records_are_delivered_and_become_dead_letters_after_an_outage() 
         delivered.extend(ranges.into_iter().flat_map(|(first, last, _)| first..=last));
     }
     assert_eq!(delivered, (0..12).collect::<Vec<i64>>());
-    // Drop the cached records, then make object storage unavailable for longer than dead-letter
-    // writes are normally retried.
+    // Drop the cached records, then start an object storage outage that outlasts the dead-letter
+    // retry window.
     replicas.stop_remote_storage().await;
     bucket.attach(&replicas, &[]);
     bucket.store.start_outage(Duration::from_secs(100));
