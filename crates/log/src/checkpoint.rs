@@ -107,11 +107,11 @@ mod tests {
             ("1\n0\n", "version"),
             ("0\nx\n", "count"),
             ("0\n", "count"),
-            ("0\n2\na 1 2\n", "holds 1"),
+            ("0\n2\na 1 2\n", "contains 1"),
             ("0\n1\na 1\n", "malformed"),
             ("0\n1\na 1 2 3\n", "malformed"),
             ("0\n1\na x 3\n", "malformed"),
-            ("0\n1\na 1 2", "no end"),
+            ("0\n1\na 1 2", "incomplete"),
         ] {
             let disk = MemoryDisk::new(1);
             replace_file(&disk, path, contents.as_bytes()).unwrap();

@@ -79,7 +79,7 @@ impl RemoteStorage {
         match timeout(REQUEST_TIME_MAX, request).await {
             Ok(outcome) => Ok(outcome?),
             Err(_) => {
-                let detail = format!("no answer within {} s", REQUEST_TIME_MAX.as_secs());
+                let detail = format!("no response within {} s", REQUEST_TIME_MAX.as_secs());
                 Err(StoreError::Failed { url: self.parts.store.url(key), detail }.into())
             }
         }
@@ -149,6 +149,6 @@ pub(crate) fn with_tiered<T>(
 }
 
 async fn in_time(wait: impl Future<Output = std::result::Result<(), MetadataError>>) -> Result<()> {
-    let late = |_| MetadataError(format!("no answer within {} s", METADATA_TIME_MAX.as_secs()));
+    let late = |_| MetadataError(format!("no response within {} s", METADATA_TIME_MAX.as_secs()));
     Ok(timeout(METADATA_TIME_MAX, wait).await.map_err(late)??)
 }

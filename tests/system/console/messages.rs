@@ -290,7 +290,7 @@ fn records_are_written_and_read_by_their_schemas() {
             .says("No records yet");
         browser
             .post(&page, "produce", &[("lines", &lines)])
-            .says(&format!("Wrote 2 records, in version 1 of {subject}"));
+            .says(&format!("Wrote 2 records, using version 1 of {subject}"));
         let broken = format!("00 {id:08x} ff");
         browser
             .post(&page, "produce", &[("value", &broken), ("write-as", "hex")])

@@ -54,7 +54,7 @@ fn older_snapshots_are_made_to_fit_transactions_offsets_and_segments() {
     fs::write(&unfinished, "half").expect("written");
 
     let said = restore(&setup, &[]).expect("restored");
-    has(&said, &["1 committed, 1 aborted", "end: ahead", "the offsets 0 to 19"]);
+    has(&said, &["1 committed, 1 aborted", "log end offset: ahead", "the offsets 0 to 19"]);
     let _restored = setup.start();
     let mut client = Client::to(address);
     assert_eq!(values(&runtime, address, "ledger"), ["committed"]);

@@ -37,7 +37,7 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
                 // Skipped records are only informational, so failing to read them is not a fault.
                 facts.gaps.push(Gap {
                     is_fault: false,
-                    ..Gap::of("records that queries skipped", &error)
+                    ..Gap::of("records that queries passed over", &error)
                 });
             }
             facts.queries = catalog.queries;

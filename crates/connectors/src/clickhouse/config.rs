@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn promises_that_are_not_kept_are_refused() {
         for (line, reason) in [
-            ("exactlyOnce=true", "twice"),
+            ("exactlyOnce=true", "duplicated"),
             ("clickhouseSettings=async_insert=1,wait_for_async_insert=0", "lost"),
             ("jdbcConnectionProperties=?password=xyzzy", "sslmode"),
         ] {

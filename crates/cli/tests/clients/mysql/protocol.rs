@@ -139,7 +139,7 @@ async fn sha2_logins(database: &Database) {
     );
     open(database, "user=old&password=o").await.expect("a switch of the plugin");
     let error = open(database, "user=other&password=o").await.expect_err("another plugin");
-    assert!(error.to_string().contains("by sha256_password"), "{error}");
+    assert!(error.to_string().contains("with sha256_password"), "{error}");
 }
 
 async fn logins(database: &Database) {
