@@ -119,25 +119,7 @@ impl Connection {
             Some(tls) => encrypt(tls, address, stream, options).await?,
             None => stream,
         };
-        let shared = Arc::new(Shared {
-            address: address.to_owned(),
-            client_id: options.client_id.clone(),
-            next_correlation_id: AtomicI32::new(0),
-            in_flight: AtomicUsize::new(0),
-            throttled_until: Mutex::new(None),
-            renewal: OnceLock::new(),
-            ended: OnceLock::new(),
-            close: Notify::new(),
-        });
-        let (requests, queued) = mpsc::channel(REQUESTS_QUEUED_MAX);
-        tokio::spawn(Exchange::new(stream, queued, Arc::clone(&shared), options).run());
-        let mut connection = Connection {
-            requests,
-            shared,
-            api_versions: Arc::default(),
-            ranges: Arc::default(),
-            is_for_login: false,
-        };
+        let mut connection = Connection::spawn(stream, address, options);
         let timeout = options.request_timeout;
         let expected = options.expected_peer.as_ref();
         let Some(login) = &options.security.login else {
@@ -157,6 +139,29 @@ impl Connection {
             let _ = connection.shared.renewal.set(renewal);
         }
         Ok(connection)
+    }
+
+    /// Starts the task that owns `stream`.
+    fn spawn(stream: Stream, address: &str, options: &ConnectionOptions) -> Connection {
+        let shared = Arc::new(Shared {
+            address: address.to_owned(),
+            client_id: options.client_id.clone(),
+            next_correlation_id: AtomicI32::new(0),
+            in_flight: AtomicUsize::new(0),
+            throttled_until: Mutex::new(None),
+            renewal: OnceLock::new(),
+            ended: OnceLock::new(),
+            close: Notify::new(),
+        });
+        let (requests, queued) = mpsc::channel(REQUESTS_QUEUED_MAX);
+        tokio::spawn(Exchange::new(stream, queued, Arc::clone(&shared), options).run());
+        Connection {
+            requests,
+            shared,
+            api_versions: Arc::default(),
+            ranges: Arc::default(),
+            is_for_login: false,
+        }
     }
 
     /// Returns a handle to this connection for sending authentication requests.
@@ -346,4 +351,26 @@ fn encode(
         Chunk::Slot { .. } => None,
     });
     Ok(pieces.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn request_fails_if_the_peer_disconnects_while_it_is_being_encoded() {
+        let (local, peer) = tokio::io::duplex(64);
+        let (incoming, outgoing) = tokio::io::split(local);
+        let stream = Stream { incoming: Box::new(incoming), outgoing: Box::new(outgoing) };
+        let connection = Connection::spawn(stream, "peer:9092", &ConnectionOptions::default());
+        let permit = connection.requests.reserve().await.expect("the connection is open");
+        drop(peer);
+        connection.requests.closed().await;
+
+        let (sender, receiver) = oneshot::channel();
+        let reply_to = ReplyTo::Response(sender);
+        permit.send(QueuedRequest { correlation_id: 0, chunks: Vec::new(), reply_to });
+        let response = tokio::time::timeout(Duration::from_secs(1), receiver).await;
+        assert!(response.expect("the request fails without a timeout").is_err());
+    }
 }

@@ -83,8 +83,18 @@ impl Exchange {
         Self { stream, queued, shared, idle_timeout, response_bytes_max, has_tls, has_login }
     }
 
-    /// Runs until the connection ends, and records the reason.
+    /// Runs until the connection closes, then fails the requests that are still queued.
     pub(crate) async fn run(mut self) {
+        self.transfer().await;
+        drop(self.stream);
+        // A caller that has reserved a slot can still send. If the receiver were simply dropped,
+        // that request would stay in the channel, and its caller would never see the disconnect.
+        self.queued.close();
+        while self.queued.recv().await.is_some() {}
+    }
+
+    /// Writes requests and reads responses until the connection closes, and records the reason.
+    async fn transfer(&mut self) {
         let unanswered = Unanswered::default();
         let last_used = Mutex::new(Instant::now());
         let Stream { incoming, outgoing } = &mut self.stream;
