@@ -6,7 +6,7 @@ use ottla_log::{AppendOrigin, Verification};
 use ottla_replicas::Append;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{
-    BatchBuilder, BatchOptions, Compression, EndedTransaction, ProducerEpoch,
+    BatchBuilder, BatchOptions, Compression, EndedTransaction, ProducerIdAndEpoch,
 };
 
 use super::shard::BatchType;
@@ -79,7 +79,7 @@ pub(super) fn build_batch(
 ) -> Result<Bytes, ErrorCode> {
     let options = match batch_type {
         BatchType::Marker(ended) => {
-            let ProducerEpoch { producer_id, producer_epoch } = ended.producer;
+            let ProducerIdAndEpoch { producer_id, producer_epoch } = ended.producer;
             let batch = ended.marker().batch(producer_id, producer_epoch, now_ms);
             return batch.map(BytesMut::freeze).map_err(|_| ErrorCode::UnknownServerError);
         }

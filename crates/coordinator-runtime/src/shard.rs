@@ -6,7 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use ottla_state_machine::{Answer, Machine};
 use ottla_wire::codec::EncodeError;
-use ottla_wire::records::{BatchHeader, EndedTransaction, ProducerEpoch, Record};
+use ottla_wire::records::{BatchHeader, EndedTransaction, ProducerIdAndEpoch, Record};
 
 use super::runtime::ShardContext;
 
@@ -85,7 +85,7 @@ pub enum BatchType {
     /// May be shared with other decisions.
     Plain { base_sequence: i32 },
     /// A batch in this producer's transaction.
-    Transaction(ProducerEpoch),
+    Transaction(ProducerIdAndEpoch),
     /// The control batch that ends a transaction; the decision has no other record.
     Marker(EndedTransaction),
 }

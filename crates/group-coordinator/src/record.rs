@@ -16,7 +16,7 @@ use ottla_wire::codec::{
 use ottla_wire::messages::{
     GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
 };
-use ottla_wire::records::{EndedTransaction, ProducerEpoch};
+use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 
 pub use consumer::ConsumerRecord;
 pub use entry::Entry;
@@ -44,7 +44,7 @@ pub enum Record {
     GroupMetadata { key: GroupMetadataKey, value: Option<GroupMetadataValue> },
     /// An offset that is committed in an open transaction.
     TransactionalOffset {
-        producer: ProducerEpoch,
+        producer: ProducerIdAndEpoch,
         key: OffsetCommitKey,
         value: Option<OffsetCommitValue>,
     },
@@ -146,7 +146,7 @@ impl Record {
     /// Marks the record as part of a transactional batch, so that an offset takes effect only when
     /// the transaction commits.
     #[must_use]
-    pub fn in_transaction(self, producer: ProducerEpoch) -> Self {
+    pub fn in_transaction(self, producer: ProducerIdAndEpoch) -> Self {
         match self {
             Self::OffsetCommit { key, value } => Self::TransactionalOffset { producer, key, value },
             other => other,

@@ -7,7 +7,7 @@
 
 use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::EPOCH_PER_TRANSACTION;
 use super::coordinator::TransactionCoordinator;
@@ -25,7 +25,7 @@ pub(super) struct End {
 enum EndStep {
     Prepare(Transaction),
     /// A retry of a request that has already completed.
-    Done(ProducerEpoch),
+    Done(ProducerIdAndEpoch),
     NeedsProducerId,
 }
 
@@ -52,7 +52,7 @@ impl TransactionCoordinator {
                 let producer = if end.client_version >= EPOCH_PER_TRANSACTION {
                     next.producer_once_completed()
                 } else {
-                    ProducerEpoch::NONE
+                    ProducerIdAndEpoch::NONE
                 };
                 let decision = self.write(&end.producer.transactional_id, &next);
                 decision.and_answer(token, Response::Producer(Ok(producer)))
@@ -70,7 +70,7 @@ impl TransactionCoordinator {
             }
             (State::Ongoing, is_commit) => prepare(transaction.prepared(is_commit, 0, now)),
             (State::CompleteCommit, true) | (State::CompleteAbort, false) => {
-                Ok(EndStep::Done(ProducerEpoch::NONE))
+                Ok(EndStep::Done(ProducerIdAndEpoch::NONE))
             }
             _ => Err(ErrorCode::InvalidTxnState),
         }

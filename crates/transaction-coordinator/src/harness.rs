@@ -6,7 +6,7 @@ use std::ops::{Deref, DerefMut};
 use ottla_sim::Subject;
 use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::request::{InitProducerId, Partitions};
 use super::{Body, Config, Markers, Producer, Record, Request, Response, TransactionCoordinator};
@@ -94,8 +94,8 @@ impl Harness {
     pub(super) fn init(
         &mut self,
         id: &str,
-        expected: Option<ProducerEpoch>,
-    ) -> Result<ProducerEpoch, ErrorCode> {
+        expected: Option<ProducerIdAndEpoch>,
+    ) -> Result<ProducerIdAndEpoch, ErrorCode> {
         let request = InitProducerId {
             transactional_id: id.to_owned(),
             timeout_ms: TIMEOUT_MS,
@@ -121,7 +121,7 @@ impl Harness {
     pub(super) fn add(
         &mut self,
         id: &str,
-        producer: ProducerEpoch,
+        producer: ProducerIdAndEpoch,
         client_version: i16,
         partitions: &[i32],
     ) -> ErrorCode {
@@ -136,10 +136,10 @@ impl Harness {
     pub(super) fn end(
         &mut self,
         id: &str,
-        producer: ProducerEpoch,
+        producer: ProducerIdAndEpoch,
         client_version: i16,
         is_commit: bool,
-    ) -> Result<ProducerEpoch, ErrorCode> {
+    ) -> Result<ProducerIdAndEpoch, ErrorCode> {
         let producer = named(id, producer);
         producer_of(self.ask(Body::End { producer, is_commit, client_version }))
     }
@@ -149,7 +149,7 @@ impl Harness {
     }
 }
 
-pub(super) fn named(id: &str, producer: ProducerEpoch) -> Producer {
+pub(super) fn named(id: &str, producer: ProducerIdAndEpoch) -> Producer {
     Producer {
         transactional_id: id.to_owned(),
         producer_id: producer.producer_id,
@@ -162,7 +162,7 @@ pub(super) fn topic(partitions: &[i32]) -> Partitions {
     Partitions::from([("topic".to_owned(), partitions.iter().copied().collect())])
 }
 
-fn producer_of(response: Option<Response>) -> Result<ProducerEpoch, ErrorCode> {
+fn producer_of(response: Option<Response>) -> Result<ProducerIdAndEpoch, ErrorCode> {
     match response {
         Some(Response::Producer(answer)) => answer,
         other => panic!("no producer in {other:?}"),

@@ -11,7 +11,7 @@
 
 use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::EPOCH_PER_TRANSACTION;
 use super::coordinator::TransactionCoordinator;
@@ -92,7 +92,7 @@ impl TransactionCoordinator {
         }
         // Accept the current epoch, or the previous epoch if the coordinator's abort used the
         // maximum epoch.
-        let is_own = |expected: ProducerEpoch| {
+        let is_own = |expected: ProducerIdAndEpoch| {
             let epoch = expected.producer_epoch;
             let current = transaction.producer_epoch;
             epoch == current || current == i16::MAX && epoch == transaction.last_epoch
@@ -132,18 +132,18 @@ impl TransactionCoordinator {
 /// Hands the open transaction to a producer with the next epoch, or with a new ID if the epochs are
 /// exhausted.
 fn keep(transaction: &Transaction, timeout_ms: i32, fresh: Option<i64>, now: Millis) -> InitStep {
-    let ProducerEpoch { producer_id, producer_epoch } = transaction.client();
+    let ProducerIdAndEpoch { producer_id, producer_epoch } = transaction.client();
     let client = match (transaction.is_exhausted(), fresh) {
         (true, None) => return InitStep::NeedsProducerId,
-        (true, Some(producer_id)) => ProducerEpoch { producer_id, producer_epoch: 0 },
-        (false, _) => ProducerEpoch { producer_id, producer_epoch: producer_epoch + 1 },
+        (true, Some(producer_id)) => ProducerIdAndEpoch { producer_id, producer_epoch: 0 },
+        (false, _) => ProducerIdAndEpoch { producer_id, producer_epoch: producer_epoch + 1 },
     };
     InitStep::Keep(transaction.kept(client, timeout_ms, now))
 }
 
 /// Returns true if the request's producer id and epoch belong to this transactional id.
-fn is_known(transaction: &Transaction, expected: ProducerEpoch) -> bool {
-    let ProducerEpoch { producer_id, producer_epoch } = expected;
+fn is_known(transaction: &Transaction, expected: ProducerIdAndEpoch) -> bool {
+    let ProducerIdAndEpoch { producer_id, producer_epoch } = expected;
     // This is a retry if the ID was rotated because of epoch exhaustion and the response was lost.
     let repeats = producer_id == transaction.previous_producer_id && is_exhausted(producer_epoch);
     let is_client = producer_id == transaction.client().producer_id;
@@ -153,7 +153,7 @@ fn is_known(transaction: &Transaction, expected: ProducerEpoch) -> bool {
 /// Assigns the next epoch, or the current epoch again for a retry.
 fn begin(
     transaction: &Transaction,
-    expected: Option<ProducerEpoch>,
+    expected: Option<ProducerIdAndEpoch>,
     timeout_ms: i32,
     now: Millis,
 ) -> Result<Transaction, ErrorCode> {

@@ -9,7 +9,7 @@ use ottla_state_machine::Offset;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::describe_transactions_response::TransactionState;
 use ottla_wire::messages::{ListTransactionsRequest, ListTransactionsResponse};
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::config::Config;
 use super::{EPOCH_PER_TRANSACTION, describe};
@@ -106,7 +106,7 @@ pub struct InitProducerId {
     pub transactional_id: String,
     pub timeout_ms: i32,
     /// Id and epoch that the producer had before an error (KIP-360).
-    pub expected: Option<ProducerEpoch>,
+    pub expected: Option<ProducerIdAndEpoch>,
     /// Enables two-phase commit, which disables the transaction timeout (KIP-939).
     pub enable_two_phase_commit: bool,
     /// Leaves a prepared transaction open for the producer to commit or abort (KIP-939).
@@ -125,12 +125,12 @@ pub struct Producer {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
     /// For `InitProducerId` and `End`: the ID and epoch to use in subsequent requests.
-    Producer(Result<ProducerEpoch, ErrorCode>),
+    Producer(Result<ProducerIdAndEpoch, ErrorCode>),
     /// For an `InitProducerId` that keeps a prepared transaction: the producer's ID and epoch, and
     /// the transaction's.
     Kept {
-        producer: ProducerEpoch,
-        ongoing: ProducerEpoch,
+        producer: ProducerIdAndEpoch,
+        ongoing: ProducerIdAndEpoch,
     },
     /// The request must be repeated with a new producer id.
     NeedsProducerId,

@@ -7,7 +7,7 @@
 use ottla_state_machine::{Millis, Offset};
 use ottla_wire::messages::TransactionLogValue;
 use ottla_wire::messages::transaction_log_value::PartitionsSchema;
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::EPOCH_PER_TRANSACTION;
 use super::request::Partitions;
@@ -188,15 +188,15 @@ impl Transaction {
         }
     }
 
-    pub(super) fn producer(&self) -> ProducerEpoch {
-        ProducerEpoch { producer_id: self.producer_id, producer_epoch: self.producer_epoch }
+    pub(super) fn producer(&self) -> ProducerIdAndEpoch {
+        ProducerIdAndEpoch { producer_id: self.producer_id, producer_epoch: self.producer_epoch }
     }
 
     /// Returns the client's producer ID and epoch. They differ from the transaction's if a
     /// restarted producer has kept the transaction.
-    pub(super) fn client(&self) -> ProducerEpoch {
+    pub(super) fn client(&self) -> ProducerIdAndEpoch {
         if self.is_kept() {
-            ProducerEpoch {
+            ProducerIdAndEpoch {
                 producer_id: self.next_producer_id,
                 producer_epoch: self.next_producer_epoch,
             }
@@ -217,7 +217,7 @@ impl Transaction {
     }
 
     /// Hands the prepared transaction to `client`, fencing the previous producer.
-    pub(super) fn kept(&self, client: ProducerEpoch, timeout_ms: i32, now: Millis) -> Self {
+    pub(super) fn kept(&self, client: ProducerIdAndEpoch, timeout_ms: i32, now: Millis) -> Self {
         Self {
             next_producer_id: client.producer_id,
             next_producer_epoch: client.producer_epoch,
@@ -347,16 +347,16 @@ impl Transaction {
             updated_at: now,
             ..self.clone()
         };
-        let ProducerEpoch { producer_id, producer_epoch } = self.producer_once_completed();
+        let ProducerIdAndEpoch { producer_id, producer_epoch } = self.producer_once_completed();
         Self { producer_id, producer_epoch, ..next }
     }
 
     /// Returns the producer ID and epoch that apply after the transaction completes.
-    pub(super) fn producer_once_completed(&self) -> ProducerEpoch {
+    pub(super) fn producer_once_completed(&self) -> ProducerIdAndEpoch {
         match self.next_producer_id {
             NO_ID => self.producer(),
             producer_id => {
-                ProducerEpoch { producer_id, producer_epoch: self.next_producer_epoch.max(0) }
+                ProducerIdAndEpoch { producer_id, producer_epoch: self.next_producer_epoch.max(0) }
             }
         }
     }

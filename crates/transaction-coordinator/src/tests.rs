@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ottla_state_machine::Runner;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::ListTransactionsRequest;
-use ottla_wire::records::{Batches, ProducerEpoch};
+use ottla_wire::records::{Batches, ProducerIdAndEpoch};
 
 use super::harness::{Harness, TIMEOUT_MS, named, topic};
 use super::request::InitProducerId;
@@ -12,15 +12,15 @@ use super::{Body, Config, Record, Response, TransactionCoordinator};
 
 const ID: &str = "payments";
 
-fn epoch(producer: ProducerEpoch, by: i16) -> ProducerEpoch {
-    ProducerEpoch { producer_epoch: producer.producer_epoch + by, ..producer }
+fn epoch(producer: ProducerIdAndEpoch, by: i16) -> ProducerIdAndEpoch {
+    ProducerIdAndEpoch { producer_epoch: producer.producer_epoch + by, ..producer }
 }
 
 /// Returns a producer with the highest epoch that a client may use.
-fn exhausted(harness: &mut Harness) -> ProducerEpoch {
+fn exhausted(harness: &mut Harness) -> ProducerIdAndEpoch {
     let producer = harness.init(ID, None).expect("a new producer");
     record_epoch(harness, i16::MAX - 1);
-    ProducerEpoch { producer_epoch: i16::MAX - 1, ..producer }
+    ProducerIdAndEpoch { producer_epoch: i16::MAX - 1, ..producer }
 }
 
 /// Rewrites the epoch in the last record.
@@ -89,7 +89,7 @@ fn init_producer_id_bumps_the_epoch_or_recovers() {
     // As in Kafka, the last epoch is not in the log.
     assert_eq!(harness.init(ID, Some(current)), Err(ErrorCode::ProducerFenced));
     assert_eq!(
-        harness.init(ID, Some(ProducerEpoch { producer_id: 7, producer_epoch: 0 })),
+        harness.init(ID, Some(ProducerIdAndEpoch { producer_id: 7, producer_epoch: 0 })),
         Err(ErrorCode::ProducerFenced)
     );
     assert_ne!(harness.init("other", None).expect("another").producer_id, first.producer_id);
@@ -240,7 +240,7 @@ fn transactions_of_every_version_commit_and_abort() {
             assert_eq!(harness.log.len(), records, "known partitions need no record");
             let ended = harness.end(ID, producer, version, is_commit).expect("it ends");
             let next = if version == 2 { epoch(producer, 1) } else { producer };
-            assert_eq!(ended, if version == 2 { next } else { ProducerEpoch::NONE });
+            assert_eq!(ended, if version == 2 { next } else { ProducerIdAndEpoch::NONE });
             assert_eq!(
                 harness.state(ID),
                 Some(if is_commit { "PrepareCommit" } else { "PrepareAbort" })
@@ -278,7 +278,7 @@ fn transactions_of_every_version_commit_and_abort() {
 /// transaction.
 #[test]
 fn end_txn_without_an_open_transaction() {
-    let state = |harness: &mut Harness, state: &str| -> ProducerEpoch {
+    let state = |harness: &mut Harness, state: &str| -> ProducerIdAndEpoch {
         let producer = harness.init(ID, None).expect("a new producer");
         if state == "Empty" {
             return producer;
@@ -318,7 +318,7 @@ fn unknown_producers_are_refused() {
         let mut harness =
             Harness::new(Config { transaction_version: version, ..Config::default() });
         let producer = harness.init(ID, None).expect("a new producer");
-        let other = ProducerEpoch { producer_id: 3, ..producer };
+        let other = ProducerIdAndEpoch { producer_id: 3, ..producer };
         for (id, producer, code) in [
             ("", producer, ErrorCode::InvalidRequest),
             ("unknown", producer, ErrorCode::InvalidProducerIdMapping),

@@ -21,12 +21,14 @@ pub mod header;
 pub mod messages;
 pub mod murmur2;
 pub mod records;
+mod topic_partition;
 pub mod uuid;
 
 pub use api::ApiKey;
 pub use codec::{Chunk, DecodeError, EncodeError, Message, Reader, Records, Writer};
 pub use error_code::ErrorCode;
 pub use group_explanation::GroupExplanation;
+pub use topic_partition::{TopicIdPartition, TopicPartition};
 pub use uuid::Uuid;
 
 /// Compiles the example in the README.

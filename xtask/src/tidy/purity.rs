@@ -11,6 +11,8 @@ const PURE: [&str; 20] = [
     "re2",
     "settings",
     "text-files",
+    "ids",
+    "time",
     "state-machine",
     "metadata",
     "controller",

@@ -13,7 +13,7 @@ use ottla_metadata::MetadataImage;
 use ottla_state_machine::Answer;
 use ottla_wire::codec::EncodeError;
 use ottla_wire::records::{
-    self, BatchHeader, EndTransactionMarker, EndedTransaction, ProducerEpoch,
+    self, BatchHeader, EndTransactionMarker, EndedTransaction, ProducerIdAndEpoch,
 };
 use parking_lot::Mutex;
 
@@ -69,7 +69,7 @@ impl CoordinatorShard for GroupShard {
     ) -> Result<Option<Record>, Box<dyn Error + Send + Sync>> {
         let producer_id = header.producer_id;
         let producer_epoch = header.producer_epoch;
-        let producer = ProducerEpoch { producer_id, producer_epoch };
+        let producer = ProducerIdAndEpoch { producer_id, producer_epoch };
         if header.attributes.is_control() {
             if !header.has_producer_id() {
                 return Ok(None);
@@ -108,7 +108,7 @@ impl CoordinatorShard for GroupShard {
             Body::TxnOffsetCommit(request) => {
                 let producer_id = request.producer_id;
                 let producer_epoch = request.producer_epoch;
-                let producer = ProducerEpoch { producer_id, producer_epoch };
+                let producer = ProducerIdAndEpoch { producer_id, producer_epoch };
                 let key = Default::default();
                 let value = Some(Default::default());
                 Some(Record::TransactionalOffset { producer, key, value })

@@ -15,7 +15,7 @@ use ottla_log::{AppendOrigin, Appended, Verification};
 use ottla_metadata::MetadataImage;
 use ottla_replicas::{Append, Partition, ReplicaManager, Until, Waiter};
 use ottla_wire::ErrorCode;
-use ottla_wire::records::{EndedTransaction, ProducerEpoch};
+use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 use ottla_world::Clock;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
@@ -111,7 +111,7 @@ impl LocalMarkers {
     ) -> Result<Commit, ErrorCode> {
         let TransactionMarker { topic, partition: index, ended } = marker;
         let partition = self.partitions.find(topic, *index, image)?;
-        let ProducerEpoch { producer_id, producer_epoch } = ended.producer;
+        let ProducerIdAndEpoch { producer_id, producer_epoch } = ended.producer;
         // Producers before Kafka 4.0 keep their epoch across transactions. If a transaction is
         // open, an identical tracked marker belongs to the previous transaction.
         let is_open =
@@ -147,7 +147,7 @@ impl LocalMarkers {
             });
             return Ok(answered.boxed().shared());
         }
-        let ProducerEpoch { producer_id, producer_epoch } = ended.producer;
+        let ProducerIdAndEpoch { producer_id, producer_epoch } = ended.producer;
         let now_ms = self.clock.now_ms();
         let batch = ended
             .marker()
@@ -213,7 +213,7 @@ mod tests {
 
     fn marker(topic: &str, producer_id: i64) -> TransactionMarker {
         let ended = EndedTransaction {
-            producer: ProducerEpoch { producer_id, producer_epoch: 0 },
+            producer: ProducerIdAndEpoch { producer_id, producer_epoch: 0 },
             is_commit: true,
             coordinator_epoch: 0,
             transaction_version: 0,

@@ -16,7 +16,7 @@ use ottla_replicas::ReplicaManager;
 use ottla_supervision::{Job, JobKind};
 use ottla_transaction_coordinator::{Markers, Partitions as Named};
 use ottla_wire::ErrorCode;
-use ottla_wire::records::{EndedTransaction, ProducerEpoch};
+use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 use ottla_world::Clock;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -148,7 +148,7 @@ impl MarkerWriter {
         is_wanted: impl Fn() -> bool,
     ) -> Option<Named> {
         let ended = EndedTransaction {
-            producer: ProducerEpoch {
+            producer: ProducerIdAndEpoch {
                 producer_id: markers.producer_id,
                 producer_epoch: markers.producer_epoch,
             },
@@ -359,7 +359,7 @@ mod tests {
         let topic_id = fixture.create_replicated("slow", 1, &[], &[BROKER, 2], &[BROKER, 2]);
         let writer = markers(&fixture);
         let ended = EndedTransaction {
-            producer: ProducerEpoch { producer_id: 1, producer_epoch: 0 },
+            producer: ProducerIdAndEpoch { producer_id: 1, producer_epoch: 0 },
             is_commit: true,
             coordinator_epoch: 0,
             transaction_version: 0,

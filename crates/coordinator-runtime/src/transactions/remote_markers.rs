@@ -89,13 +89,13 @@ mod tests {
     use ottla_wire::messages::write_txn_markers_response::{
         WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
     };
-    use ottla_wire::records::{EndedTransaction, ProducerEpoch};
+    use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 
     use super::*;
 
     fn marker(producer_id: i64, topic: &str, partition: i32) -> TransactionMarker {
         let ended = EndedTransaction {
-            producer: ProducerEpoch { producer_id, producer_epoch: 2 },
+            producer: ProducerIdAndEpoch { producer_id, producer_epoch: 2 },
             is_commit: true,
             coordinator_epoch: 3,
             transaction_version: 2,

@@ -11,7 +11,7 @@ use ottla_transaction_coordinator::request::InitProducerId;
 use ottla_transaction_coordinator::{Body, Config, Markers, Partitions, Request, Response};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::ListTransactionsRequest;
-use ottla_wire::records::{Compression, EndedTransaction, ProducerEpoch};
+use ottla_wire::records::{Compression, EndedTransaction, ProducerIdAndEpoch};
 
 use super::{MarkerWriter, TransactionCoordinators, TransactionParts};
 use crate::{CoordinatorLogConfig, GroupCoordinators, Linger, TRANSACTIONS_TOPIC};
@@ -104,7 +104,7 @@ async fn markers_are_left_to_a_later_coordinator() {
     let mut fixture = Fixture::new();
     fixture.create("data", 2, &[]);
     let writer = markers(&fixture);
-    let producer = ProducerEpoch { producer_id: 7, producer_epoch: 1 };
+    let producer = ProducerIdAndEpoch { producer_id: 7, producer_epoch: 1 };
     let later = EndedTransaction {
         producer,
         is_commit: true,

@@ -19,7 +19,7 @@ use ottla_wire::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use ottla_wire::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
-use ottla_wire::records::{EndedTransaction, ProducerEpoch};
+use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 
 use super::commit::{Times, refused};
 use crate::coordinator::{GroupCoordinator, Touch};
@@ -56,7 +56,7 @@ impl GroupCoordinator {
             }
         }
         let TxnOffsetCommitRequest { group_id, producer_id, producer_epoch, .. } = request;
-        let producer = ProducerEpoch { producer_id, producer_epoch };
+        let producer = ProducerIdAndEpoch { producer_id, producer_epoch };
         let times = Times { committed_at: self.wall_time(now), expires_at: -1 };
         let (records, topics) = self.commit(&group_id, topics, times);
         let work =

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_state_machine::{Millis, Token};
 use ottla_wire::messages::JoinGroupRequest;
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::commits::Transaction;
 use crate::harness::join_request;
@@ -30,7 +30,7 @@ pub(super) struct ClassicClient {
     pub(super) is_dead: bool,
     pub(super) join_version: i16,
     /// Producer of the next transaction.
-    pub(super) producer: ProducerEpoch,
+    pub(super) producer: ProducerIdAndEpoch,
     pub(super) transaction: Option<Transaction>,
 }
 
@@ -43,7 +43,7 @@ impl ClassicClient {
             asleep_until: 0,
             is_dead: false,
             join_version,
-            producer: ProducerEpoch { producer_id: 1_000 + index, producer_epoch: 0 },
+            producer: ProducerIdAndEpoch { producer_id: 1_000 + index, producer_epoch: 0 },
             transaction: None,
         }
     }

@@ -16,7 +16,7 @@ use ottla_wire::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use ottla_wire::messages::{OffsetCommitRequest, OffsetFetchRequest, TxnOffsetCommitRequest};
-use ottla_wire::records::{EndedTransaction, ProducerEpoch};
+use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 
 use crate::harness::{GROUP, code};
 use crate::{Body, GroupCoordinator, Record, Response};
@@ -38,7 +38,7 @@ pub(super) struct Commit {
 impl Commit {
     /// Returns the API version and request for a plain commit, or for a transactional commit if
     /// `producer` is set.
-    pub(super) fn request(&self, producer: Option<ProducerEpoch>) -> (i16, Body) {
+    pub(super) fn request(&self, producer: Option<ProducerIdAndEpoch>) -> (i16, Body) {
         match producer {
             None => (COMMIT_VERSION, Body::OffsetCommit(self.plain())),
             Some(producer) => {
@@ -67,7 +67,7 @@ impl Commit {
         }
     }
 
-    fn transactional(&self, producer: ProducerEpoch) -> TxnOffsetCommitRequest {
+    fn transactional(&self, producer: ProducerIdAndEpoch) -> TxnOffsetCommitRequest {
         let partition = |(partition, position): (&i32, &i64)| TxnOffsetCommitRequestPartition {
             partition_index: *partition,
             committed_offset: *position,
@@ -145,7 +145,7 @@ impl Transaction {
     }
 
     /// Returns the transaction's marker.
-    pub(super) fn ended(&self, producer: ProducerEpoch) -> EndedTransaction {
+    pub(super) fn ended(&self, producer: ProducerIdAndEpoch) -> EndedTransaction {
         EndedTransaction {
             producer,
             is_commit: self.is_commit(),

@@ -13,7 +13,7 @@ use ottla_wire::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerProtocolAssignment, ConsumerProtocolSubscription,
     JoinGroupRequest,
 };
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::commits::Transaction;
 use crate::harness::{GROUP, join_request, protocol, topic_id};
@@ -61,7 +61,7 @@ pub(super) struct MixedClient {
     /// Number of assignment changes.
     pub(super) changes: usize,
     /// Producer of the next transaction.
-    pub(super) producer: ProducerEpoch,
+    pub(super) producer: ProducerIdAndEpoch,
     pub(super) transaction: Option<Transaction>,
 }
 
@@ -79,7 +79,7 @@ impl MixedClient {
             lives: 0,
             memberships_lost: 0,
             changes: 0,
-            producer: ProducerEpoch { producer_id: 1_000 + index, producer_epoch: 0 },
+            producer: ProducerIdAndEpoch { producer_id: 1_000 + index, producer_epoch: 0 },
             transaction: None,
         }
     }

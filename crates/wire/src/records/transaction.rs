@@ -3,14 +3,14 @@ use super::EndTransactionMarker;
 
 /// A producer id with one of its epochs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ProducerEpoch {
+pub struct ProducerIdAndEpoch {
     /// Id of the producer.
     pub producer_id: i64,
     /// Epoch of the producer.
     pub producer_epoch: i16,
 }
 
-impl ProducerEpoch {
+impl ProducerIdAndEpoch {
     /// The value that responses use for "no producer".
     pub const NONE: Self = Self { producer_id: -1, producer_epoch: -1 };
 }
@@ -19,7 +19,7 @@ impl ProducerEpoch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct EndedTransaction {
     /// Producer of the transaction.
-    pub producer: ProducerEpoch,
+    pub producer: ProducerIdAndEpoch,
     /// True for a committed transaction, false for an aborted one.
     pub is_commit: bool,
     /// Epoch of the transaction coordinator.

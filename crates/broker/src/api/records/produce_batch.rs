@@ -3,7 +3,7 @@
 //! Lengths are interpreted as in Kafka's batch iterator: a truncated batch is treated as absent,
 //! and an invalid length or magic as corrupt.
 
-use ottla_wire::records::{CompressionType, ProducerEpoch};
+use ottla_wire::records::{CompressionType, ProducerIdAndEpoch};
 
 /// Size of the base offset and length fields, which start a batch in every format version.
 const OVERHEAD_BYTES: usize = 12;
@@ -29,7 +29,7 @@ pub(super) struct BatchHeader {
 /// The producer of a transactional batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TransactionalProducer {
-    pub producer: ProducerEpoch,
+    pub producer: ProducerIdAndEpoch,
     pub base_sequence: i32,
 }
 
@@ -39,7 +39,7 @@ impl TransactionalProducer {
         let (producer_id, rest) = fields.split_first_chunk::<8>()?;
         let (producer_epoch, rest) = rest.split_first_chunk::<2>()?;
         let base_sequence = rest.first_chunk::<4>()?;
-        let producer = ProducerEpoch {
+        let producer = ProducerIdAndEpoch {
             producer_id: i64::from_be_bytes(*producer_id),
             producer_epoch: i16::from_be_bytes(*producer_epoch),
         };
@@ -106,7 +106,7 @@ mod tests {
             is_transactional: false,
             transaction: None,
         };
-        let producer = ProducerEpoch { producer_id: 0, producer_epoch: 0 };
+        let producer = ProducerIdAndEpoch { producer_id: 0, producer_epoch: 0 };
         let transactional = BatchHeader {
             is_transactional: true,
             transaction: Some(TransactionalProducer { producer, base_sequence: 0 }),

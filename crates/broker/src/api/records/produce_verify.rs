@@ -10,7 +10,7 @@ use ottla_log::Refusal;
 use ottla_replicas::AppendFailure;
 use ottla_transaction_coordinator::Producer;
 use ottla_wire::ErrorCode;
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::incoming_batch::{IncomingBatch, IncomingTopic};
 use crate::api::transactions::verification::{ClientSupport, Wanted, verify};
@@ -43,7 +43,7 @@ pub(super) async fn verify_batches(
     let transactions = batches
         .flat_map(|topic| &topic.batches)
         .filter_map(|batch| batch.header.as_ref().ok()?.as_ref()?.transaction);
-    let producers: BTreeSet<ProducerEpoch> = transactions.map(|each| each.producer).collect();
+    let producers: BTreeSet<ProducerIdAndEpoch> = transactions.map(|each| each.producer).collect();
     let Some(producer) = producers.first() else { return Ok(()) };
     if producers.len() > 1 {
         return Err(Refusal {

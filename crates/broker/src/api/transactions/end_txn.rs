@@ -9,7 +9,7 @@ use ottla_security::acl::Operation;
 use ottla_transaction_coordinator::{Body, EPOCH_PER_TRANSACTION, Producer, Response};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{EndTxnRequest, EndTxnResponse};
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::transaction_call::{ask, is_allowed, without_fenced};
 use crate::broker::Broker;
@@ -44,7 +44,7 @@ pub(crate) async fn end_txn(
     };
     let (code, producer) = match ended {
         Ok(producer) => (ErrorCode::None, producer),
-        Err(code) => (code, ProducerEpoch::NONE),
+        Err(code) => (code, ProducerIdAndEpoch::NONE),
     };
     let is_old = context.version < FIRST_VERSION_WITH_FENCED;
     let code = if is_old { without_fenced(code) } else { code };

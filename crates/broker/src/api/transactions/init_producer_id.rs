@@ -12,7 +12,7 @@ use ottla_transaction_coordinator::request::InitProducerId;
 use ottla_transaction_coordinator::{Body, Response};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::transaction_call::{ask, is_allowed, without_fenced};
 use crate::broker::Broker;
@@ -71,13 +71,13 @@ fn refusal(
 /// The producer's new ID and epoch, plus the ID and epoch of its prepared transaction if that was
 /// kept.
 struct Initialized {
-    producer: ProducerEpoch,
-    ongoing: ProducerEpoch,
+    producer: ProducerIdAndEpoch,
+    ongoing: ProducerIdAndEpoch,
 }
 
-impl From<ProducerEpoch> for Initialized {
-    fn from(producer: ProducerEpoch) -> Self {
-        Self { producer, ongoing: ProducerEpoch::NONE }
+impl From<ProducerIdAndEpoch> for Initialized {
+    fn from(producer: ProducerIdAndEpoch) -> Self {
+        Self { producer, ongoing: ProducerIdAndEpoch::NONE }
     }
 }
 
@@ -90,11 +90,11 @@ async fn producer(
     let expected = match (producer_id, producer_epoch) {
         (-1, -1) => None,
         (-1, _) | (_, -1) => return Err(ErrorCode::InvalidRequest),
-        _ => Some(ProducerEpoch { producer_id, producer_epoch }),
+        _ => Some(ProducerIdAndEpoch { producer_id, producer_epoch }),
     };
     let Some(transactional_id) = request.transactional_id else {
         let producer_id = broker.producer_ids.next(broker).await?;
-        return Ok(ProducerEpoch { producer_id, producer_epoch: 0 }.into());
+        return Ok(ProducerIdAndEpoch { producer_id, producer_epoch: 0 }.into());
     };
     if transactional_id.is_empty() {
         return Err(ErrorCode::InvalidRequest);

@@ -18,7 +18,7 @@ use ottla_wire::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
 use ottla_wire::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
-use ottla_wire::records::{EndedTransaction, ProducerEpoch};
+use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 
 use crate::broker::Broker;
 use crate::request::RequestContext;
@@ -78,7 +78,7 @@ fn markers(marker: WritableTxnMarker) -> impl Iterator<Item = TransactionMarker>
     let producer_id = marker.producer_id;
     let producer_epoch = marker.producer_epoch;
     let ended = EndedTransaction {
-        producer: ProducerEpoch { producer_id, producer_epoch },
+        producer: ProducerIdAndEpoch { producer_id, producer_epoch },
         is_commit: marker.transaction_result,
         coordinator_epoch: marker.coordinator_epoch,
         transaction_version: i16::from(marker.transaction_version),

@@ -11,7 +11,7 @@ use ottla_wire::messages::{
     ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, OffsetDeleteRequest, OffsetFetchRequest,
     TxnOffsetCommitRequest,
 };
-use ottla_wire::records::{EndedTransaction, ProducerEpoch};
+use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 use ottla_wire::{ErrorCode, Uuid};
 
 use crate::harness::{Harness, code, commit_request, hard_state};
@@ -50,7 +50,7 @@ fn error_of(response: &Response) -> ErrorCode {
 }
 
 fn end(harness: &mut Harness, producer_id: i64, is_commit: bool) {
-    let producer = ProducerEpoch { producer_id, producer_epoch: 0 };
+    let producer = ProducerIdAndEpoch { producer_id, producer_epoch: 0 };
     let ended =
         EndedTransaction { producer, is_commit, coordinator_epoch: 0, transaction_version: 0 };
     assert_eq!(harness.call(1, Body::EndTransaction(ended)), Response::TransactionEnded);

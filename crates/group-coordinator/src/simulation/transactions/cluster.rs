@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ottla_sim::{Crash, Dice};
 use ottla_state_machine::Millis;
 use ottla_transaction_coordinator::{Config, Partitions};
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::coordinator::CoordinatorHarness;
 use super::group_offsets::GroupOffsets;
@@ -45,7 +45,7 @@ pub(in crate::simulation) struct Cluster {
     pub(super) written_groups: BTreeMap<Tag, BTreeSet<usize>>,
     /// The transaction for each producer ID and epoch, used when a producer resumes a prepared
     /// transaction.
-    pub(super) tags: BTreeMap<ProducerEpoch, Tag>,
+    pub(super) tags: BTreeMap<ProducerIdAndEpoch, Tag>,
     pub(super) lives: u64,
     /// Producer incarnations whose transactional ID now belongs to another producer. All their
     /// writes must be rejected.

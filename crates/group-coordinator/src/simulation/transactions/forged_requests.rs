@@ -4,7 +4,7 @@
 use ottla_log::Verification;
 use ottla_transaction_coordinator::{Body, Response};
 use ottla_wire::ErrorCode;
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::cluster::{Cluster, GROUPS, IDS, TARGETS, partition};
 use super::partition_log::Sent;
@@ -15,12 +15,12 @@ impl Cluster {
         let id = self.dice.below(IDS + 1);
         let known = self.producers.iter().filter(|other| other.id == Some(id));
         let Some(known) = known.filter_map(|other| other.producer).next() else { return };
-        let ProducerEpoch { producer_id, producer_epoch } = known;
+        let ProducerIdAndEpoch { producer_id, producer_epoch } = known;
         // An epoch that is never reached, or an unknown producer id.
         let unreached = producer_epoch.checked_add(10_000).filter(|_| self.dice.one_in(2));
         let claimed = match unreached {
-            Some(producer_epoch) => ProducerEpoch { producer_id, producer_epoch },
-            None => ProducerEpoch { producer_id: producer_id + 10_000, producer_epoch },
+            Some(producer_epoch) => ProducerIdAndEpoch { producer_id, producer_epoch },
+            None => ProducerIdAndEpoch { producer_id: producer_id + 10_000, producer_epoch },
         };
         self.forged += 1;
         let target = self.dice.below(TARGETS as u64) as usize;
@@ -50,7 +50,7 @@ impl Cluster {
     }
 
     /// Writes a transactional batch that was not verified with the coordinator.
-    fn write_unverified(&mut self, producer: ProducerEpoch, index: usize) {
+    fn write_unverified(&mut self, producer: ProducerIdAndEpoch, index: usize) {
         let sent = Sent { producer, sequence: 0, is_transactional: true, message: 0 };
         let taken = self.partitions[index].append(&sent, Verification::Required(None));
         assert!(taken.is_err(), "{producer:?} writes a transaction that never ends");

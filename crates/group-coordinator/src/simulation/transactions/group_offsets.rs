@@ -9,7 +9,7 @@ use ottla_wire::messages::TxnOffsetCommitRequest;
 use ottla_wire::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
-use ottla_wire::records::{EndedTransaction, ProducerEpoch};
+use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 
 use super::partition_log::{PartitionLog, Sent};
 use super::producer::Tag;
@@ -72,14 +72,14 @@ impl GroupOffsets {
 
     /// Returns a guard for verification with the transaction coordinator, or `None` if the
     /// transaction is already open on this partition.
-    pub(super) fn verify(&mut self, producer: ProducerEpoch) -> Option<VerificationGuard> {
+    pub(super) fn verify(&mut self, producer: ProducerIdAndEpoch) -> Option<VerificationGuard> {
         self.judge.verify(&sent(producer), false)
     }
 
     /// Commits the transaction's number as the offset of its transactional id.
     pub(super) fn write(
         &mut self,
-        producer: ProducerEpoch,
+        producer: ProducerIdAndEpoch,
         written: (u64, Tag),
         guard: Option<VerificationGuard>,
     ) -> Write {
@@ -190,7 +190,7 @@ fn judge(judge: &mut PartitionLog, record: &Record) {
             judge.append_for_coordinator(&sent(*producer))
         }
         _ => {
-            let none = sent(ProducerEpoch::NONE);
+            let none = sent(ProducerIdAndEpoch::NONE);
             judge.append_for_coordinator(&Sent { is_transactional: false, ..none })
         }
     };
@@ -200,13 +200,13 @@ fn judge(judge: &mut PartitionLog, record: &Record) {
 }
 
 /// Describes a batch that the coordinator writes on behalf of a producer.
-fn sent(producer: ProducerEpoch) -> Sent {
+fn sent(producer: ProducerIdAndEpoch) -> Sent {
     Sent { producer, sequence: -1, is_transactional: true, message: 0 }
 }
 
 /// Builds a commit that uses the transaction number as the offset and the transactional ID as the
 /// partition.
-fn commit(producer: ProducerEpoch, (id, tag): (u64, Tag)) -> TxnOffsetCommitRequest {
+fn commit(producer: ProducerIdAndEpoch, (id, tag): (u64, Tag)) -> TxnOffsetCommitRequest {
     let partition = TxnOffsetCommitRequestPartition {
         partition_index: id as i32,
         committed_offset: tag as i64,

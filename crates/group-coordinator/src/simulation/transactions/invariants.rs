@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::cluster::{Cluster, GROUPS, IDS};
 use super::partition_log::Found;
@@ -125,7 +125,7 @@ fn numbers(found: &[Found]) -> BTreeSet<u64> {
 /// Checks that each producer's sequence numbers start at 0 with no gaps or duplicates, and that its
 /// messages are in order.
 fn check_sequences(found: &[Found]) {
-    let mut last: BTreeMap<ProducerEpoch, Found> = BTreeMap::new();
+    let mut last: BTreeMap<ProducerIdAndEpoch, Found> = BTreeMap::new();
     for found in found {
         let before = last.insert(found.producer, *found);
         let expected = before.map_or(0, |before| before.sequence + 1);

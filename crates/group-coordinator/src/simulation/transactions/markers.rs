@@ -4,7 +4,7 @@
 use ottla_state_machine::Millis;
 use ottla_transaction_coordinator::{Markers, Partitions};
 use ottla_wire::ErrorCode;
-use ottla_wire::records::{EndedTransaction, ProducerEpoch};
+use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 
 use super::cluster::{Cluster, GROUPS, partition, targets_of};
 
@@ -88,7 +88,7 @@ impl Cluster {
     fn mark(&mut self, marker: &InFlightMarker) -> bool {
         let markers = &marker.markers;
         let ended = EndedTransaction {
-            producer: ProducerEpoch {
+            producer: ProducerIdAndEpoch {
                 producer_id: markers.producer_id,
                 producer_epoch: markers.producer_epoch,
             },

@@ -11,7 +11,7 @@ use ottla_log::{
 use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{
-    BatchBuilder, BatchOptions, BatchViews, EndedTransaction, ProducerEpoch,
+    BatchBuilder, BatchOptions, BatchViews, EndedTransaction, ProducerIdAndEpoch,
 };
 use ottla_world::Disk;
 use ottla_world::memory::MemoryDisk;
@@ -22,7 +22,7 @@ const READ_BYTES: usize = 2_000;
 /// A producer batch that holds a single numeric message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sent {
-    pub(super) producer: ProducerEpoch,
+    pub(super) producer: ProducerIdAndEpoch,
     pub(super) sequence: i32,
     pub(super) is_transactional: bool,
     pub(super) message: u64,
@@ -40,7 +40,7 @@ pub(super) struct Taken {
 /// A message as a consumer reads it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Found {
-    pub(super) producer: ProducerEpoch,
+    pub(super) producer: ProducerIdAndEpoch,
     pub(super) sequence: i32,
     pub(super) message: u64,
 }
@@ -264,7 +264,7 @@ fn refused(error: AppendError) -> ErrorCode {
 }
 
 fn marker(ended: EndedTransaction, now: Millis) -> Bytes {
-    let ProducerEpoch { producer_id, producer_epoch } = ended.producer;
+    let ProducerIdAndEpoch { producer_id, producer_epoch } = ended.producer;
     let batch = ended.marker().batch(producer_id, producer_epoch, now);
     batch.map(BytesMut::freeze).expect("a marker")
 }
@@ -287,7 +287,7 @@ fn message(view: &ottla_wire::records::BatchView<'_>) -> Found {
     let record = contents.views().next().expect("one record").expect("a complete record");
     let value = record.value.expect("a value").try_into().expect("eight bytes");
     Found {
-        producer: ProducerEpoch {
+        producer: ProducerIdAndEpoch {
             producer_id: view.producer_id,
             producer_epoch: view.producer_epoch,
         },

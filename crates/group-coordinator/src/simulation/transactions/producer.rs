@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use ottla_state_machine::Millis;
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::partition_log::Sent;
 
@@ -44,7 +44,7 @@ impl Sender {
 
     pub(super) fn add(
         &mut self,
-        producer: ProducerEpoch,
+        producer: ProducerIdAndEpoch,
         message: u64,
         is_transactional: bool,
     ) -> Sent {
@@ -73,9 +73,9 @@ pub(super) struct Producer {
     pub(super) id: Option<u64>,
     /// The incarnation number, which is unique across all producers.
     pub(super) life: u64,
-    pub(super) producer: Option<ProducerEpoch>,
+    pub(super) producer: Option<ProducerIdAndEpoch>,
     /// Id and epoch before an error that the producer recovers from (KIP-360).
-    pub(super) expected: Option<ProducerEpoch>,
+    pub(super) expected: Option<ProducerIdAndEpoch>,
     /// Set if the producer keeps running even though another producer owns its transactional ID.
     pub(super) is_fenced: bool,
     pub(super) open: Option<Open>,
@@ -108,7 +108,7 @@ impl Producer {
     }
 
     /// Switches to a new producer ID or epoch and resets the sequence numbers to 0.
-    pub(super) fn begin(&mut self, producer: ProducerEpoch) {
+    pub(super) fn begin(&mut self, producer: ProducerIdAndEpoch) {
         if self.producer != Some(producer) {
             self.senders.clear();
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_transaction_coordinator::request::InitProducerId;
 use ottla_transaction_coordinator::{Body, Producer as Named, Response};
 use ottla_wire::ErrorCode;
-use ottla_wire::records::ProducerEpoch;
+use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::cluster::{Cluster, GROUPS, TARGETS, name, partition};
 use super::group_offsets::Write;
@@ -57,7 +57,7 @@ impl Cluster {
     fn act_idempotent(&mut self, index: usize, faults: bool) {
         let Some(producer) = self.producers[index].producer else {
             let producer_id = self.coordinator.fresh_producer_id();
-            return self.producers[index].begin(ProducerEpoch { producer_id, producer_epoch: 0 });
+            return self.producers[index].begin(ProducerIdAndEpoch { producer_id, producer_epoch: 0 });
         };
         let waits = self.producers[index].waits_for();
         let any = self.dice.below((TARGETS - GROUPS) as u64) as usize;
@@ -102,7 +102,7 @@ impl Cluster {
         }
     }
 
-    fn write(&mut self, index: usize, producer: ProducerEpoch, target: usize, faults: bool) {
+    fn write(&mut self, index: usize, producer: ProducerIdAndEpoch, target: usize, faults: bool) {
         let own = &self.producers[index];
         let Some(open) = &own.open else { return };
         self.tags.insert(producer, open.tag);
@@ -147,7 +147,7 @@ impl Cluster {
     fn commit_offsets(
         &mut self,
         index: usize,
-        producer: ProducerEpoch,
+        producer: ProducerIdAndEpoch,
         group: usize,
         faults: bool,
     ) {
@@ -184,7 +184,7 @@ impl Cluster {
     }
 
     /// Sends a new message or retries an unacknowledged message.
-    fn send(&mut self, index: usize, producer: ProducerEpoch, partition: usize, faults: bool) {
+    fn send(&mut self, index: usize, producer: ProducerIdAndEpoch, partition: usize, faults: bool) {
         let number = self.messages.len() as u64;
         let own = &mut self.producers[index];
         let tag = own.open.as_ref().map(|open| open.tag);
@@ -211,7 +211,7 @@ impl Cluster {
         self.batches.push(InFlightBatch { index, life, id, partition, sent, verification: None });
     }
 
-    fn end(&mut self, index: usize, producer: ProducerEpoch, is_commit: bool, faults: bool) {
+    fn end(&mut self, index: usize, producer: ProducerIdAndEpoch, is_commit: bool, faults: bool) {
         let own = &mut self.producers[index];
         let (Some(id), Some(open)) = (own.id, &mut own.open) else { return };
         open.ending = Some(is_commit);
@@ -269,8 +269,8 @@ impl Cluster {
 }
 
 /// Combines a producer ID and epoch with its transactional ID.
-pub(super) fn named(id: u64, producer: ProducerEpoch) -> Named {
-    let ProducerEpoch { producer_id, producer_epoch } = producer;
+pub(super) fn named(id: u64, producer: ProducerIdAndEpoch) -> Named {
+    let ProducerIdAndEpoch { producer_id, producer_epoch } = producer;
     Named { transactional_id: name(id), producer_id, producer_epoch }
 }
 
