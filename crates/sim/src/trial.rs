@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use ottla_state_machine::{Answer, Machine, Millis, Runner, Step, Token};
+use ottla_time::MonotonicMillis;
 
 /// Maximum number of responses waiting for a commit. No simulation reaches it.
 const PARKED_MAX: usize = 10_000;
@@ -54,7 +55,7 @@ pub struct Trial<S: Subject> {
     /// The decoded records of the log.
     pub log: Vec<RecordOf<S>>,
     /// The clock.
-    pub now: Millis,
+    pub now: MonotonicMillis,
     /// A crash scheduled for an upcoming append.
     pub crash: Option<Crash>,
     /// Number of crashes.
@@ -76,7 +77,7 @@ pub struct Trial<S: Subject> {
 
 impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
     /// Creates a trial with an empty log.
-    pub fn new(subject: S, now: Millis) -> Self {
+    pub fn new(subject: S, now: MonotonicMillis) -> Self {
         let runner = Runner::new(subject.start(), PARKED_MAX);
         let mut trial = Self {
             base: (subject.start(), 0),
@@ -313,7 +314,7 @@ mod tests {
         type Record = i64;
         type Touch = ();
 
-        fn decide(&self, token: Token, by: i64, _now: Millis) -> Decision<Self> {
+        fn decide(&self, token: Token, by: i64, _now: MonotonicMillis) -> Decision<Self> {
             let mut decision = Decision::answer(token, self.0 + by);
             if by != 0 {
                 decision.records.push(by);
@@ -321,11 +322,11 @@ mod tests {
             decision
         }
 
-        fn expire(&self, _now: Millis) -> Decision<Self> {
+        fn expire(&self, _now: MonotonicMillis) -> Decision<Self> {
             Decision::nothing()
         }
 
-        fn next_deadline(&self) -> Option<Millis> {
+        fn next_deadline(&self) -> Option<MonotonicMillis> {
             None
         }
 
@@ -338,7 +339,7 @@ mod tests {
 
     #[test]
     fn lagging_write_is_answered_once_committed() {
-        let mut trial = Trial::new(Sums, 0);
+        let mut trial = Trial::new(Sums, MonotonicMillis::ZERO);
         let at_once = trial.ask(|_| 1);
         assert_eq!(trial.answer(at_once), Some(1));
         trial.lags = true;
@@ -355,7 +356,7 @@ mod tests {
     #[test]
     fn new_leader_has_committed_and_oldest_uncommitted_records() {
         for (kept, sum) in [(0, 1), (1, 3), (2, 6), (usize::MAX, 6)] {
-            let mut trial = Trial::new(Sums, 0);
+            let mut trial = Trial::new(Sums, MonotonicMillis::ZERO);
             trial.ask(|_| 1);
             trial.lags = true;
             let lost = trial.ask(|_| 2);
@@ -369,7 +370,7 @@ mod tests {
 
     #[test]
     fn rewritten_log_is_read_from_its_start() {
-        let mut trial = Trial::new(Sums, 0);
+        let mut trial = Trial::new(Sums, MonotonicMillis::ZERO);
         trial.ask(|_| 1);
         trial.reload();
         trial.rewrite(|log| log[0] = 5);
@@ -379,7 +380,7 @@ mod tests {
     #[test]
     fn scheduled_crash_happens_at_its_append() {
         for (kept, sum) in [(0, 1), (1, 3)] {
-            let mut trial = Trial::new(Sums, 0);
+            let mut trial = Trial::new(Sums, MonotonicMillis::ZERO);
             trial.crash = Some(Crash { after: 1, kept });
             let first = trial.ask(|_| 1);
             let second = trial.ask(|_| 2);

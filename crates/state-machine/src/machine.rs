@@ -5,13 +5,12 @@
 //! soft state, which need not survive a restart. Time is passed in as an argument. A request may
 //! get its response from a later decision.
 
+use ottla_time::MonotonicMillis;
+
 /// An offset in the machine's log.
 pub type Offset = i64;
 
-/// Milliseconds since the Unix epoch.
-///
-/// Drivers use monotonic time, anchored to the wall-clock time at load, so that a wall-clock jump
-/// neither expires nor extends a session.
+/// A duration or a wall-clock timestamp, in milliseconds. Deadlines use [`MonotonicMillis`].
 pub type Millis = i64;
 
 /// Identifies a request so that its response can be routed to the caller. Unique for the lifetime
@@ -38,13 +37,13 @@ pub trait Machine {
     type Touch;
 
     /// Computes the decision for `request` without modifying the state.
-    fn decide(&self, token: Token, request: Self::Request, now: Millis) -> Decision<Self>;
+    fn decide(&self, token: Token, request: Self::Request, now: MonotonicMillis) -> Decision<Self>;
 
     /// Computes the decision for all deadlines due at `now` without modifying the state.
-    fn expire(&self, now: Millis) -> Decision<Self>;
+    fn expire(&self, now: MonotonicMillis) -> Decision<Self>;
 
     /// Returns the earliest time at which `expire` has work to do.
-    fn next_deadline(&self) -> Option<Millis>;
+    fn next_deadline(&self) -> Option<MonotonicMillis>;
 
     /// Applies one log record. This is the only way that durable state changes.
     fn apply(&mut self, offset: Offset, record: &Self::Record);

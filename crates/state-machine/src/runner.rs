@@ -11,6 +11,8 @@
 
 use std::collections::VecDeque;
 
+use ottla_time::MonotonicMillis;
+
 use crate::machine::{Answer, Decision, Machine, Millis, Offset, Token};
 
 /// Work for the driver after a decision.
@@ -111,7 +113,7 @@ impl<M: Machine> Runner<M> {
         &mut self,
         token: Token,
         request: M::Request,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<Step<M>, Busy> {
         let taken = self.submit_if(token, request, now, |_| Ok::<(), std::convert::Infallible>(()));
         taken.map_err(|_| Busy)
@@ -126,7 +128,7 @@ impl<M: Machine> Runner<M> {
         &mut self,
         token: Token,
         request: M::Request,
-        now: Millis,
+        now: MonotonicMillis,
         admit: impl FnOnce(&[M::Record]) -> Result<(), E>,
     ) -> Result<Step<M>, NotTaken<E>> {
         if self.parked.len() + self.unwritten.len() >= self.parked_max {
@@ -153,7 +155,7 @@ impl<M: Machine> Runner<M> {
     }
 
     /// Processes all deadlines due at `now`.
-    pub fn tick(&mut self, now: Millis) -> Step<M> {
+    pub fn tick(&mut self, now: MonotonicMillis) -> Step<M> {
         let decision = self.machine.expire(now);
         self.take(decision)
     }
@@ -191,7 +193,7 @@ impl<M: Machine> Runner<M> {
 
     /// Returns the earliest time at which [`Runner::tick`] has work to do.
     #[must_use]
-    pub fn next_deadline(&self) -> Option<Millis> {
+    pub fn next_deadline(&self) -> Option<MonotonicMillis> {
         self.machine.next_deadline()
     }
 
@@ -223,22 +225,24 @@ impl<M: Machine> Runner<M> {
 mod tests {
     use super::*;
 
+    const NOW: MonotonicMillis = MonotonicMillis::ZERO;
+
     /// A counter. `Later` completes at the next `Add` or at its deadline.
     #[derive(Default)]
     struct Counter {
         total: i64,
         waiting: Vec<Token>,
-        deadline: Option<Millis>,
+        deadline: Option<MonotonicMillis>,
     }
 
     enum Ask {
         Add(i64),
         Read,
-        Later(Millis),
+        Later(MonotonicMillis),
     }
 
     enum Soft {
-        Wait(Token, Millis),
+        Wait(Token, MonotonicMillis),
         Woken,
     }
 
@@ -248,7 +252,7 @@ mod tests {
         type Record = i64;
         type Touch = Soft;
 
-        fn decide(&self, token: Token, request: Ask, _now: Millis) -> Decision<Self> {
+        fn decide(&self, token: Token, request: Ask, _now: MonotonicMillis) -> Decision<Self> {
             match request {
                 Ask::Read => Decision::answer(token, self.total),
                 Ask::Later(at) => {
@@ -266,7 +270,7 @@ mod tests {
             }
         }
 
-        fn expire(&self, now: Millis) -> Decision<Self> {
+        fn expire(&self, now: MonotonicMillis) -> Decision<Self> {
             let mut decision = Decision::nothing();
             if self.deadline.is_some_and(|at| at <= now) {
                 decision.touches.push(Soft::Woken);
@@ -277,7 +281,7 @@ mod tests {
             decision
         }
 
-        fn next_deadline(&self) -> Option<Millis> {
+        fn next_deadline(&self) -> Option<MonotonicMillis> {
             self.deadline
         }
 
@@ -306,7 +310,7 @@ mod tests {
     #[test]
     fn answer_waits_until_its_records_are_committed() {
         let mut runner = Runner::new(Counter::default(), 10);
-        let step = runner.submit(Token(1), Ask::Add(5), 0).expect("not busy");
+        let step = runner.submit(Token(1), Ask::Add(5), NOW).expect("not busy");
         assert_eq!(step.records, [5]);
         assert!(step.replies.is_empty());
         runner.appended(1);
@@ -317,11 +321,11 @@ mod tests {
     #[test]
     fn read_waits_until_the_records_it_saw_are_committed() {
         let mut runner = Runner::new(Counter::default(), 10);
-        let read = runner.submit(Token(1), Ask::Read, 0).expect("not busy");
+        let read = runner.submit(Token(1), Ask::Read, NOW).expect("not busy");
         assert_eq!(pairs(read.replies), [(1, 0)]);
-        runner.submit(Token(2), Ask::Add(5), 0).expect("not busy");
+        runner.submit(Token(2), Ask::Add(5), NOW).expect("not busy");
         runner.appended(1);
-        let read = runner.submit(Token(3), Ask::Read, 0).expect("not busy");
+        let read = runner.submit(Token(3), Ask::Read, NOW).expect("not busy");
         assert_eq!(pairs(read.replies), []);
         assert_eq!(pairs(runner.committed(1)), [(2, 5), (3, 5)]);
     }
@@ -329,22 +333,22 @@ mod tests {
     #[test]
     fn later_decision_or_deadline_answers_a_waiting_request() {
         let mut runner = Runner::new(Counter::default(), 10);
-        runner.submit(Token(1), Ask::Later(100), 0).expect("not busy");
-        assert_eq!(runner.next_deadline(), Some(100));
-        runner.submit(Token(2), Ask::Add(1), 0).expect("not busy");
+        runner.submit(Token(1), Ask::Later(MonotonicMillis(100)), NOW).expect("not busy");
+        assert_eq!(runner.next_deadline(), Some(MonotonicMillis(100)));
+        runner.submit(Token(2), Ask::Add(1), NOW).expect("not busy");
         runner.appended(1);
         assert_eq!(pairs(runner.committed(1)), [(2, 1), (1, 1)]);
-        runner.submit(Token(3), Ask::Later(100), 0).expect("not busy");
-        assert_eq!(pairs(runner.tick(99).replies), []);
-        assert_eq!(pairs(runner.tick(100).replies), [(3, -1)]);
+        runner.submit(Token(3), Ask::Later(MonotonicMillis(100)), NOW).expect("not busy");
+        assert_eq!(pairs(runner.tick(MonotonicMillis(99)).replies), []);
+        assert_eq!(pairs(runner.tick(MonotonicMillis(100)).replies), [(3, -1)]);
     }
 
     #[test]
     fn full_runner_refuses_requests() {
         let mut runner = Runner::new(Counter::default(), 1);
-        runner.submit(Token(1), Ask::Add(1), 0).expect("not busy");
+        runner.submit(Token(1), Ask::Add(1), NOW).expect("not busy");
         runner.appended(1);
-        assert_eq!(runner.submit(Token(2), Ask::Read, 0).map(|_| ()), Err(Busy));
+        assert_eq!(runner.submit(Token(2), Ask::Read, NOW).map(|_| ()), Err(Busy));
     }
 
     #[test]
@@ -354,7 +358,7 @@ mod tests {
         // An offset gap, left by a transaction marker or a compacted record.
         runner.replay(3, &6);
         runner.loaded(5);
-        let read = runner.submit(Token(1), Ask::Read, 0).expect("not busy");
+        let read = runner.submit(Token(1), Ask::Read, NOW).expect("not busy");
         assert_eq!(pairs(read.replies), [(1, 11)]);
     }
 
@@ -364,7 +368,7 @@ mod tests {
         runner.replay(0, &5);
         runner.replay(1, &6);
         runner.loaded_uncommitted(2, 1);
-        let read = runner.submit(Token(1), Ask::Read, 0).expect("not busy");
+        let read = runner.submit(Token(1), Ask::Read, NOW).expect("not busy");
         assert_eq!(pairs(read.replies), []);
         assert_eq!(pairs(runner.committed(2)), [(1, 11)]);
     }
@@ -372,10 +376,10 @@ mod tests {
     #[test]
     fn records_of_others_move_the_end_of_the_log() {
         let mut runner = Runner::new(Counter::default(), 10);
-        runner.submit(Token(1), Ask::Add(5), 0).expect("not busy");
+        runner.submit(Token(1), Ask::Add(5), NOW).expect("not busy");
         runner.appended(1);
         runner.passed_over(3);
-        runner.submit(Token(2), Ask::Add(1), 0).expect("not busy");
+        runner.submit(Token(2), Ask::Add(1), NOW).expect("not busy");
         runner.appended(4);
         assert_eq!(pairs(runner.committed(3)), [(1, 5)]);
         assert_eq!(pairs(runner.committed(4)), [(2, 6)]);
@@ -385,8 +389,8 @@ mod tests {
     #[should_panic(expected = "every returned record is appended")]
     fn forgotten_append_panics() {
         let mut runner = Runner::new(Counter::default(), 10);
-        runner.submit(Token(1), Ask::Add(5), 0).expect("not busy");
-        runner.submit(Token(2), Ask::Add(6), 0).expect("not busy");
+        runner.submit(Token(1), Ask::Add(5), NOW).expect("not busy");
+        runner.submit(Token(2), Ask::Add(6), NOW).expect("not busy");
         runner.appended(1);
     }
 
@@ -394,10 +398,10 @@ mod tests {
     fn read_between_gathered_steps_waits_with_them() {
         let mut runner = Runner::new(Counter::default(), 3);
         for (number, ask) in [(1, Ask::Add(5)), (2, Ask::Read), (3, Ask::Add(6))] {
-            let step = runner.submit(Token(number), ask, 0).expect("not busy");
+            let step = runner.submit(Token(number), ask, NOW).expect("not busy");
             assert_eq!(pairs(step.replies), []);
         }
-        assert_eq!(runner.submit(Token(4), Ask::Read, 0).map(|_| ()), Err(Busy));
+        assert_eq!(runner.submit(Token(4), Ask::Read, NOW).map(|_| ()), Err(Busy));
         assert_eq!(pairs(runner.committed(9)), [], "nothing is written yet");
         runner.appended(2);
         assert_eq!(pairs(runner.committed(2)), [(1, 5), (2, 5), (3, 11)]);
@@ -407,11 +411,11 @@ mod tests {
     fn refused_records_change_nothing_and_abandoned_answers_are_returned() {
         let mut runner = Runner::new(Counter::default(), 10);
         let refuse = |records: &[i64]| if records == [5] { Err("five") } else { Ok(()) };
-        let refused = runner.submit_if(Token(1), Ask::Add(5), 0, refuse);
+        let refused = runner.submit_if(Token(1), Ask::Add(5), NOW, refuse);
         assert_eq!(refused.map(|_| ()), Err(NotTaken::TurnedAway("five")));
         assert_eq!(runner.machine().total, 0);
         for (number, by) in [(2, 1), (3, 2)] {
-            let step = runner.submit_if(Token(number), Ask::Add(by), 0, refuse).expect("taken");
+            let step = runner.submit_if(Token(number), Ask::Add(by), NOW, refuse).expect("taken");
             assert_eq!(step.records, [by]);
             runner.appended(by);
         }

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ottla_clock::Clock;
+use ottla_time::MonotonicTime;
 use parking_lot::Mutex;
 
 /// Maximum length of a stored error message, in bytes.
@@ -64,8 +65,8 @@ struct Shared {
 
 struct Failure {
     kind: &'static JobKind,
-    first_at: Duration,
-    last_at: Duration,
+    first_at: MonotonicTime,
+    last_at: MonotonicTime,
     attempts: u64,
     error: String,
 }
@@ -87,12 +88,12 @@ impl JobMonitor {
     /// Lists the kinds of jobs that have failed for longer than their grace period, sorted by name.
     #[must_use]
     pub fn failing(&self) -> Vec<FailingJob> {
-        let now = self.0.clock.monotonic();
+        let now = self.0.clock.monotonic_time();
         let failures = self.0.failures.lock();
         let mut overdue: Vec<(&String, &Failure)> = failures
             .values()
             .flatten()
-            .filter(|(_, failure)| now.saturating_sub(failure.first_at) >= failure.kind.grace)
+            .filter(|(_, failure)| now.duration_since(failure.first_at) >= failure.kind.grace)
             .collect();
         overdue.sort_by_key(|(_, failure)| failure.last_at);
 
@@ -108,7 +109,7 @@ impl JobMonitor {
             if !subject.is_empty() {
                 job.subjects.push(subject.clone());
             }
-            job.failing_for = job.failing_for.max(now.saturating_sub(failure.first_at));
+            job.failing_for = job.failing_for.max(now.duration_since(failure.first_at));
             job.attempts += failure.attempts;
             job.last_error.clone_from(&failure.error);
         }
@@ -140,7 +141,7 @@ impl Job {
         let mut error = error.to_string();
         error.truncate(error.floor_char_boundary(ERROR_BYTES_MAX));
         let subject = subject.to_string();
-        let now = self.monitor.0.clock.monotonic();
+        let now = self.monitor.0.clock.monotonic_time();
 
         let mut failures = self.monitor.0.failures.lock();
         let failure = failures.entry(self.id).or_default().entry(subject).or_insert(Failure {

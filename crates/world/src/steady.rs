@@ -4,7 +4,8 @@
 //! elapsed time with this clock, and take persisted timestamps from [`Clock::now_ms`].
 
 use std::sync::Arc;
-use std::time::Duration;
+
+use ottla_time::{MonotonicMillis, MonotonicTime};
 
 use crate::Clock;
 
@@ -13,36 +14,38 @@ use crate::Clock;
 #[derive(Clone)]
 pub struct SteadyClock {
     clock: Arc<dyn Clock>,
-    began_ms: i64,
-    began: Duration,
+    began_ms: MonotonicMillis,
+    began: MonotonicTime,
 }
 
 impl SteadyClock {
     /// Creates a steady clock that starts at the current wall-clock time of `clock`.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        let began_ms = clock.now_ms();
-        let began = clock.monotonic();
+        let began_ms = MonotonicMillis(clock.now_ms());
+        let began = clock.monotonic_time();
         Self { clock, began_ms, began }
     }
 
     /// Returns milliseconds since the Unix epoch, anchored to the wall clock at creation. The value
     /// never decreases or jumps.
     #[must_use]
-    pub fn now_ms(&self) -> i64 {
-        let elapsed = self.clock.monotonic().saturating_sub(self.began);
+    pub fn now(&self) -> MonotonicMillis {
+        let elapsed = self.clock.monotonic_time().duration_since(self.began);
         self.began_ms.saturating_add(i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX))
     }
 }
 
 impl std::fmt::Debug for SteadyClock {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("SteadyClock").field("now_ms", &self.now_ms()).finish()
+        formatter.debug_struct("SteadyClock").field("now_ms", &self.now().0).finish()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::memory::ManualClock;
 
@@ -51,12 +54,12 @@ mod tests {
         let clock = Arc::new(ManualClock::new(1_000_000));
         clock.advance(Duration::from_secs(1));
         let steady = SteadyClock::new(Arc::clone(&clock) as _);
-        assert_eq!(steady.now_ms(), 1_001_000);
+        assert_eq!(steady.now(), MonotonicMillis(1_001_000));
         for step_ms in [140_000, -300_000] {
             clock.step(step_ms);
             clock.advance(Duration::from_millis(500));
         }
-        assert_eq!(steady.now_ms(), 1_002_000);
+        assert_eq!(steady.now(), MonotonicMillis(1_002_000));
         assert_eq!(clock.now_ms(), 842_000);
     }
 }

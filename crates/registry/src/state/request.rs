@@ -1,6 +1,7 @@
 //! Write requests, and the state machine that decides them.
 
-use ottla_state_machine::{Answer, Decision, Machine, Millis, Offset, Token};
+use ottla_state_machine::{Answer, Decision, Machine, Offset, Token};
+use ottla_time::MonotonicMillis;
 
 use super::content::{Metadata, Reference, RuleSet};
 use super::error::RegistryError;
@@ -141,7 +142,7 @@ impl Machine for Registry {
     /// All state is in the topic.
     type Touch = std::convert::Infallible;
 
-    fn decide(&self, token: Token, request: Request, _: Millis) -> Decision<Self> {
+    fn decide(&self, token: Token, request: Request, _: MonotonicMillis) -> Decision<Self> {
         let (response, records) = match self.decide_request(request) {
             Ok((response, records)) => (Ok(response), records),
             Err(refusal) => (Err(refusal), Vec::new()),
@@ -149,11 +150,11 @@ impl Machine for Registry {
         Decision { records, touches: Vec::new(), answers: vec![Answer { token, response }] }
     }
 
-    fn expire(&self, _: Millis) -> Decision<Self> {
+    fn expire(&self, _: MonotonicMillis) -> Decision<Self> {
         Decision::nothing()
     }
 
-    fn next_deadline(&self) -> Option<Millis> {
+    fn next_deadline(&self) -> Option<MonotonicMillis> {
         None
     }
 
