@@ -11,8 +11,10 @@ use crate::node::Node;
 
 /// The number of rows per transaction.
 const ROWS: u32 = 400;
-/// Counts the slots that a connector is reading from.
-const ACTIVE_SLOTS: &str = "SELECT count(*) FROM pg_replication_slots WHERE active";
+/// Counts the connectors that have finished their snapshot and are streaming changes. The slot's
+/// `active` column does not show this, because it is also true while the slot is being created.
+const STREAMING_READERS: &str =
+    "SELECT count(*) FROM pg_stat_replication WHERE state IN ('catchup', 'streaming')";
 
 #[test]
 fn changes_come_once_while_workers_are_killed() {
@@ -35,7 +37,7 @@ fn changes_come_once_while_workers_are_killed() {
     assert_eq!(status, 201, "{answer}");
     // An interrupted initial snapshot restarts from scratch; only changes are delivered exactly
     // once.
-    wait(|| (database.query("postgres", ACTIVE_SLOTS) == "1").then_some(()));
+    wait(|| (database.query("postgres", STREAMING_READERS) == "1").then_some(()));
     let rounds = 4;
     for round in 0..rounds {
         // Non-transactional messages are written between the transactions.
@@ -81,7 +83,7 @@ fn a_second_reader_of_a_slot_gets_an_error() {
     let more = "status.update.interval.ms=100\nslot.max.retries=2\nslot.retry.delay.ms=100";
     let first = database.source("postgres", more);
     let worker = Worker::start(&node, folder.path(), &[], &[&first]);
-    wait(|| (database.query("postgres", ACTIVE_SLOTS) == "1").then_some(()));
+    wait(|| (database.query("postgres", STREAMING_READERS) == "1").then_some(()));
     let second = first.replace("name=source", "name=second").replace("prefix=srv", "prefix=other");
     let (status, answer) = worker.send("PUT", "/connectors/second/config", Some(&json(&second)));
     assert_eq!(status, 201, "{answer}");
