@@ -35,7 +35,7 @@ fn anchors(page: &str) -> BTreeSet<String> {
 fn each_link_leads_to_a_file_and_a_heading() {
     let link = Regex::new(r"\]\(([^):#\s]*)(?:#([^)]+))?\)").expect("a pattern");
     let mut broken = Vec::new();
-    for page in ["", "docs/", "docs/adr/"].into_iter().flat_map(pages) {
+    for page in ["", "docs/", "docs/adr/", "docs/connectors/"].into_iter().flat_map(pages) {
         let own = path(&page);
         for found in link.captures_iter(&prose(&read(&page))) {
             let target =
