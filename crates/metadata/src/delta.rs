@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use ottla_ids::NodeId;
 use ottla_wire::Uuid;
 use ottla_wire::messages::MetadataRecord;
 
@@ -35,8 +36,8 @@ pub struct Changes {
     /// Keyed by topic ID. A topic that was deleted and recreated with the same name appears twice.
     pub topics: BTreeMap<Uuid, TopicChange>,
     /// Brokers registered, changed or unregistered.
-    pub brokers: BTreeSet<i32>,
-    pub controllers: BTreeSet<i32>,
+    pub brokers: BTreeSet<NodeId>,
+    pub controllers: BTreeSet<NodeId>,
     /// Resources whose configuration changed, including deleted topics.
     pub configs: BTreeSet<ConfigResource>,
     pub features: bool,
@@ -124,14 +125,18 @@ impl MetadataDelta {
         use MetadataRecord as R;
         let changes = &mut self.changes;
         match record {
-            R::RegisterBroker(record) => changes.brokers.extend([record.broker_id]),
-            R::UnregisterBroker(record) => changes.brokers.extend([record.broker_id]),
-            R::FenceBroker(record) => changes.brokers.extend([record.id]),
-            R::UnfenceBroker(record) => changes.brokers.extend([record.id]),
-            R::BrokerRegistrationChange(record) => changes.brokers.extend([record.broker_id]),
-            R::RegisterController(record) => changes.controllers.extend([record.controller_id]),
+            R::RegisterBroker(record) => changes.brokers.extend([NodeId(record.broker_id)]),
+            R::UnregisterBroker(record) => changes.brokers.extend([NodeId(record.broker_id)]),
+            R::FenceBroker(record) => changes.brokers.extend([NodeId(record.id)]),
+            R::UnfenceBroker(record) => changes.brokers.extend([NodeId(record.id)]),
+            R::BrokerRegistrationChange(record) => {
+                changes.brokers.extend([NodeId(record.broker_id)])
+            }
+            R::RegisterController(record) => {
+                changes.controllers.extend([NodeId(record.controller_id)])
+            }
             R::UnregisterController(record) => {
-                changes.controllers.extend([record.controller_id]);
+                changes.controllers.extend([NodeId(record.controller_id)]);
             }
             R::Topic(record) => self.note_topic(record.topic_id, None),
             R::Partition(record) => self.note_topic(record.topic_id, Some(record.partition_id)),
@@ -239,9 +244,9 @@ fn topic_changes(base: &MetadataImage, next: &MetadataImage) -> BTreeMap<Uuid, T
     changes
 }
 
-fn differing<V: PartialEq>(
-    base: &OrdMap<i32, Arc<V>>,
-    next: &OrdMap<i32, Arc<V>>,
-) -> BTreeSet<i32> {
+fn differing<K: Copy + Ord, V: PartialEq>(
+    base: &OrdMap<K, Arc<V>>,
+    next: &OrdMap<K, Arc<V>>,
+) -> BTreeSet<K> {
     base.diff(next).map(|item| *crate::image::diff_key(item)).collect()
 }

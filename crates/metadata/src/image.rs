@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_wire::Uuid;
 use ottla_wire::messages::RegisterControllerRecord;
 
@@ -43,14 +44,14 @@ pub struct Provenance {
     /// Offset of the last record, −1 before the first.
     pub offset: i64,
     /// The quorum epoch in which the record was appended.
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
     /// The record's append time, in milliseconds since the Unix epoch.
     pub timestamp_ms: i64,
 }
 
 impl Provenance {
     /// Before the first record.
-    pub const EMPTY: Self = Self { offset: -1, epoch: -1, timestamp_ms: -1 };
+    pub const EMPTY: Self = Self { offset: -1, epoch: LeaderEpoch::NONE, timestamp_ms: -1 };
 }
 
 /// The cluster's metadata at one offset of the metadata log.
@@ -58,8 +59,8 @@ impl Provenance {
 pub struct MetadataImage {
     pub provenance: Provenance,
     pub topics: Topics,
-    pub brokers: OrdMap<i32, Arc<BrokerImage>>,
-    pub controllers: OrdMap<i32, Arc<RegisterControllerRecord>>,
+    pub brokers: OrdMap<NodeId, Arc<BrokerImage>>,
+    pub controllers: OrdMap<NodeId, Arc<RegisterControllerRecord>>,
     pub configs: Configs,
     /// Finalized feature levels by name, including metadata.version. Level zero is never stored.
     pub features: Arc<BTreeMap<String, i16>>,
@@ -111,7 +112,7 @@ impl MetadataImage {
 
     /// Looks up a broker by ID, whether or not it is fenced.
     #[must_use]
-    pub fn broker(&self, id: i32) -> Option<&BrokerImage> {
+    pub fn broker(&self, id: NodeId) -> Option<&BrokerImage> {
         self.brokers.get(&id).map(Arc::as_ref)
     }
 

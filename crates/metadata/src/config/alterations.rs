@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 
+use ottla_ids::NodeId;
 use ottla_settings::Kind;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::alter_configs_request::AlterConfigsResource;
@@ -39,7 +40,7 @@ type Refusal = (ErrorCode, String);
 /// each with the resource's original index.
 #[must_use]
 pub fn take_refused(
-    node_id: i32,
+    node_id: NodeId,
     request: &mut AlterConfigsRequest,
 ) -> Vec<(usize, AlterConfigsResourceResponse)> {
     let refused = take_out(
@@ -54,7 +55,7 @@ pub fn take_refused(
             let kind = resource.resource_type;
             let name = &resource.resource_name;
             let loggers_too = false;
-            refusal(node_id, (kind, name, loggers_too), is_repeated, changes.collect())
+            refusal(node_id, kind, name, loggers_too, is_repeated, changes.collect())
         },
     );
     let answer = |(at, resource, (code, message)): (usize, AlterConfigsResource, Refusal)| {
@@ -73,7 +74,7 @@ pub fn take_refused(
 /// Like [`take_refused`], but for IncrementalAlterConfigs.
 #[must_use]
 pub fn take_refused_incremental(
-    node_id: i32,
+    node_id: NodeId,
     request: &mut IncrementalAlterConfigsRequest,
 ) -> Vec<(usize, IncrementalResponse)> {
     let refused = take_out(
@@ -88,7 +89,7 @@ pub fn take_refused_incremental(
             let kind = resource.resource_type;
             let name = &resource.resource_name;
             let loggers_too = true;
-            refusal(node_id, (kind, name, loggers_too), is_repeated, changes.collect())
+            refusal(node_id, kind, name, loggers_too, is_repeated, changes.collect())
         },
     );
     let answer = |(at, resource, (code, message)): (usize, IncrementalResource, Refusal)| {
@@ -131,8 +132,10 @@ fn take_out<Resource>(
 
 /// Returns the first validation error for a resource, checking in the same order as Kafka.
 fn refusal(
-    node_id: i32,
-    (kind, name, loggers_too): (i8, &str, bool),
+    node_id: NodeId,
+    kind: i8,
+    name: &str,
+    loggers_too: bool,
     is_repeated: bool,
     changes: Vec<Change<'_>>,
 ) -> Option<Refusal> {
@@ -180,11 +183,11 @@ fn not_a_list(change: &Change<'_>) -> Option<Refusal> {
 }
 
 /// Rejects another broker's ID. An empty name means all brokers.
-fn not_this_broker(node_id: i32, name: &str) -> Option<String> {
+fn not_this_broker(node_id: NodeId, name: &str) -> Option<String> {
     if name.is_empty() {
         return None;
     }
-    match name.parse::<i32>() {
+    match name.parse::<NodeId>() {
         Err(_) => Some(format!("Node id must be an integer, but it is: {name}")),
         Ok(id) if id != node_id => {
             Some(format!("Unexpected broker id, expected {node_id}, but received {name}"))
@@ -254,7 +257,7 @@ mod tests {
                 resources: vec![resource.clone()],
                 ..IncrementalAlterConfigsRequest::default()
             };
-            let refused = take_refused_incremental(1, &mut request);
+            let refused = take_refused_incremental(NodeId(1), &mut request);
             let message = refused.first().and_then(|(_, answer)| answer.error_message.clone());
             assert_eq!(message.as_deref(), expected, "{resource:?}");
             assert_eq!(request.resources.len() + refused.len(), 1);
@@ -269,7 +272,7 @@ mod tests {
             resources: vec![twice.clone(), once.clone(), twice],
             ..IncrementalAlterConfigsRequest::default()
         };
-        let refused = take_refused_incremental(1, &mut request);
+        let refused = take_refused_incremental(NodeId(1), &mut request);
         let places: Vec<usize> = refused.iter().map(|(at, _)| *at).collect();
         assert_eq!(places, [0, 2]);
         assert_eq!(request.resources, [once]);

@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::NodeId;
+
 use super::broker::{find, synonyms};
 use super::listener::ListenerValues;
 use super::resolve::{self, Layers, Values};
@@ -24,7 +26,7 @@ impl BrokerValues {
     /// Builds the configuration of broker `node_id`. `file` holds the values from its properties
     /// file and command line, and `image` supplies the dynamic values.
     #[must_use]
-    pub fn new(file: Arc<Values>, node_id: i32, image: &MetadataImage) -> Self {
+    pub fn new(file: Arc<Values>, node_id: NodeId, image: &MetadataImage) -> Self {
         let set = |resource| image.configs.get(&resource).cloned().unwrap_or_default();
         Self {
             file,

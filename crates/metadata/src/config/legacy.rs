@@ -22,7 +22,7 @@ const REMOVED: &[(&str, &str)] = &[
 /// Replaces legacy settings with their current equivalents, adding a notice for each.
 pub(super) fn translate(given: &mut Values, notices: &mut Vec<Notice>) {
     let is_current = given.contains_key("listeners") || given.contains_key("process.roles");
-    endpoint(given, notices, ("host.name", "port"), "listeners");
+    endpoint(given, notices, "host.name", "port", "listeners");
     advertised(given, notices, is_current);
     let zookeeper: Vec<String> =
         given.keys().filter(|name| name.starts_with("zookeeper.")).cloned().collect();
@@ -49,7 +49,8 @@ pub(super) fn translate(given: &mut Values, notices: &mut Vec<Notice>) {
 fn endpoint(
     given: &mut Values,
     notices: &mut Vec<Notice>,
-    (host_key, port_key): (&str, &str),
+    host_key: &str,
+    port_key: &str,
     today: &str,
 ) {
     let host = given.remove(host_key);

@@ -93,6 +93,7 @@ fn offset_reset(text: &str) -> ShareOffsetReset {
 
 #[cfg(test)]
 mod tests {
+    use ottla_ids::LeaderEpoch;
     use ottla_wire::messages::{ConfigRecord, MetadataRecord};
 
     use super::*;
@@ -120,7 +121,7 @@ mod tests {
             };
             delta.apply(&MetadataRecord::Config(record)).expect("a record that fits");
         }
-        let image = delta.image(Provenance { offset: 1, epoch: 1, timestamp_ms: 0 });
+        let image = delta.image(Provenance { offset: 1, epoch: LeaderEpoch(1), timestamp_ms: 0 });
         let file = Values::from([
             ("group.share.record.lock.duration.ms".to_owned(), "20000".to_owned()),
             ("group.share.delivery.count.limit".to_owned(), "7".to_owned()),

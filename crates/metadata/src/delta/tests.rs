@@ -1,3 +1,4 @@
+use ottla_ids::LeaderEpoch;
 use ottla_wire::messages::*;
 
 use super::*;
@@ -5,7 +6,7 @@ use crate::image::tests::{TOPIC, broker, config, everything, image_of, partition
 use crate::replayer::Replayer;
 
 fn at(offset: i64) -> Provenance {
-    Provenance { offset, epoch: 1, timestamp_ms: offset * 10 }
+    Provenance { offset, epoch: LeaderEpoch(1), timestamp_ms: offset * 10 }
 }
 
 fn delta_of(base: &MetadataImage, records: &[MetadataRecord]) -> MetadataDelta {
@@ -48,11 +49,11 @@ fn deltas_name_what_their_records_changed() {
     ];
     assert_eq!(fates, expected);
     assert_eq!(changes.configs, BTreeSet::from([ConfigResource::topic("c")]));
-    assert_eq!(changes.brokers, BTreeSet::from([3]));
+    assert_eq!(changes.brokers, BTreeSet::from([NodeId(3)]));
     assert!(!changes.features && !changes.acls);
     let image = delta.image(at(50));
     assert_eq!(image.provenance, at(50));
-    assert_eq!(image.partition(TOPIC, 1).map(|partition| partition.leader), Some(1));
+    assert_eq!(image.partition(TOPIC, 1).map(|partition| partition.leader), Some(NodeId(1)));
     assert_eq!(delta.base(), &base);
 }
 

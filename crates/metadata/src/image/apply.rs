@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_wire::Uuid;
 use ottla_wire::messages::{
     BrokerRegistrationChangeRecord, ClearElrRecord, ConfigRecord, FeatureLevelRecord,
@@ -30,11 +31,11 @@ pub enum ApplyError {
     #[error("topic {name} exists with id {existing}, and a record creates it with id {id}")]
     TopicExists { name: String, existing: Uuid, id: Uuid },
     #[error("{record} names broker {id}, which is not registered")]
-    NoSuchBroker { record: &'static str, id: i32 },
+    NoSuchBroker { record: &'static str, id: NodeId },
     #[error(
         "{record} names epoch {epoch} of broker {id}, which is registered with epoch {current}"
     )]
-    OtherBrokerEpoch { record: &'static str, id: i32, epoch: i64, current: i64 },
+    OtherBrokerEpoch { record: &'static str, id: NodeId, epoch: BrokerEpoch, current: BrokerEpoch },
     #[error("{record} has unknown value {value} in {field}")]
     UnknownValue { record: &'static str, field: &'static str, value: i64 },
     #[error("producer ids must increase, but {next} follows {current}")]
@@ -53,16 +54,26 @@ impl MetadataImage {
             R::UnregisterBroker(record) => {
                 self.checked_broker(
                     "UnregisterBrokerRecord",
-                    record.broker_id,
-                    record.broker_epoch,
+                    NodeId(record.broker_id),
+                    BrokerEpoch(record.broker_epoch),
                 )?;
-                self.brokers.remove(&record.broker_id);
+                self.brokers.remove(&NodeId(record.broker_id));
             }
             R::FenceBroker(record) => {
-                self.checked_broker("FenceBrokerRecord", record.id, record.epoch)?.fenced = true;
+                self.checked_broker(
+                    "FenceBrokerRecord",
+                    NodeId(record.id),
+                    BrokerEpoch(record.epoch),
+                )?
+                .fenced = true;
             }
             R::UnfenceBroker(record) => {
-                self.checked_broker("UnfenceBrokerRecord", record.id, record.epoch)?.fenced = false;
+                self.checked_broker(
+                    "UnfenceBrokerRecord",
+                    NodeId(record.id),
+                    BrokerEpoch(record.epoch),
+                )?
+                .fenced = false;
             }
             R::BrokerRegistrationChange(record) => self.change_broker(record)?,
             R::Topic(record) => self.create_topic(record)?,
@@ -74,10 +85,10 @@ impl MetadataImage {
             R::FeatureLevel(record) => self.set_feature(record),
             R::ProducerIds(record) => self.set_producer_ids(record)?,
             R::RegisterController(record) => {
-                self.controllers.insert(record.controller_id, Arc::new(record.clone()));
+                self.controllers.insert(NodeId(record.controller_id), Arc::new(record.clone()));
             }
             R::UnregisterController(record) => {
-                self.controllers.remove(&record.controller_id);
+                self.controllers.remove(&NodeId(record.controller_id));
             }
             R::BeginTransaction(_)
             | R::EndTransaction(_)
@@ -120,14 +131,14 @@ impl MetadataImage {
     }
 
     fn register_broker(&mut self, record: &RegisterBrokerRecord) {
-        self.brokers.insert(record.broker_id, Arc::new(BrokerImage::from_record(record)));
+        self.brokers.insert(NodeId(record.broker_id), Arc::new(BrokerImage::from_record(record)));
     }
 
     fn checked_broker(
         &mut self,
         record: &'static str,
-        id: i32,
-        epoch: i64,
+        id: NodeId,
+        epoch: BrokerEpoch,
     ) -> Result<&mut BrokerImage, ApplyError> {
         let broker = self.brokers.get_mut(&id).ok_or(ApplyError::NoSuchBroker { record, id })?;
         if broker.epoch != epoch {
@@ -150,7 +161,11 @@ impl MetadataImage {
         if !(0..=1).contains(&change.in_controlled_shutdown) {
             return Err(unknown("inControlledShutdown", change.in_controlled_shutdown));
         }
-        let broker = self.checked_broker(RECORD, change.broker_id, change.broker_epoch)?;
+        let broker = self.checked_broker(
+            RECORD,
+            NodeId(change.broker_id),
+            BrokerEpoch(change.broker_epoch),
+        )?;
         match change.fenced {
             1 => broker.fenced = true,
             -1 => broker.fenced = false,

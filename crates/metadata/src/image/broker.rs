@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_wire::Uuid;
 use ottla_wire::messages::RegisterBrokerRecord;
 use ottla_wire::messages::register_broker_record::{BrokerEndpoint, BrokerFeature};
@@ -35,8 +36,8 @@ impl VersionRange {
 /// One registered broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerImage {
-    pub id: i32,
-    pub epoch: i64,
+    pub id: NodeId,
+    pub epoch: BrokerEpoch,
     pub incarnation_id: Uuid,
     /// Listeners in registration order.
     pub endpoints: Vec<Endpoint>,
@@ -90,8 +91,8 @@ impl BrokerImage {
             (feature.name.clone(), range)
         });
         Self {
-            id: record.broker_id,
-            epoch: record.broker_epoch,
+            id: NodeId(record.broker_id),
+            epoch: BrokerEpoch(record.broker_epoch),
             incarnation_id: record.incarnation_id,
             endpoints: endpoints.collect(),
             features: features.collect(),
@@ -121,10 +122,10 @@ impl BrokerImage {
             ..BrokerFeature::default()
         });
         RegisterBrokerRecord {
-            broker_id: self.id,
+            broker_id: self.id.0,
             is_migrating_zk_broker: self.migrating_zk_broker,
             incarnation_id: self.incarnation_id,
-            broker_epoch: self.epoch,
+            broker_epoch: self.epoch.0,
             end_points: endpoints.collect(),
             features: features.collect(),
             rack: self.rack.clone(),

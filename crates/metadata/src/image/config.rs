@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use ottla_ids::NodeId;
 use ottla_wire::messages::ConfigRecord;
 
 use crate::config::Values;
@@ -60,7 +61,7 @@ impl ConfigResource {
 
     /// Returns the resource for a broker.
     #[must_use]
-    pub fn broker(id: i32) -> Self {
+    pub fn broker(id: NodeId) -> Self {
         Self { kind: ResourceType::Broker, name: id.to_string() }
     }
 

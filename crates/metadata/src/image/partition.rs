@@ -1,10 +1,11 @@
 //! A partition's replicas, ISR and leader.
 
+use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_wire::Uuid;
 use ottla_wire::messages::{PartitionChangeRecord, PartitionRecord};
 
 /// The leader ID of a partition that has no leader.
-pub const NO_LEADER: i32 = -1;
+pub const NO_LEADER: NodeId = NodeId::NONE;
 
 /// The value of `leader` in a [`PartitionChangeRecord`] that does not change the leader.
 const NO_LEADER_CHANGE: i32 = -2;
@@ -61,20 +62,20 @@ impl LeaderRecovery {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionImage {
     /// Broker ids, preferred leader first.
-    pub replicas: Vec<i32>,
+    pub replicas: Vec<NodeId>,
     /// The log directory of each replica, in the order of `replicas`.
     pub directories: Vec<Uuid>,
-    pub isr: Vec<i32>,
-    pub removing: Vec<i32>,
-    pub adding: Vec<i32>,
+    pub isr: Vec<NodeId>,
+    pub removing: Vec<NodeId>,
+    pub adding: Vec<NodeId>,
     /// Eligible leader replicas (KIP-966).
-    pub elr: Vec<i32>,
-    pub last_known_elr: Vec<i32>,
+    pub elr: Vec<NodeId>,
+    pub last_known_elr: Vec<NodeId>,
     /// Broker id, or [`NO_LEADER`].
-    pub leader: i32,
+    pub leader: NodeId,
     pub leader_recovery: LeaderRecovery,
-    pub leader_epoch: i32,
-    pub partition_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
+    pub partition_epoch: PartitionEpoch,
 }
 
 impl PartitionImage {
@@ -82,36 +83,36 @@ impl PartitionImage {
     #[must_use]
     pub fn from_record(record: &PartitionRecord) -> Self {
         Self {
-            replicas: record.replicas.clone(),
+            replicas: NodeId::from_wire(&record.replicas),
             directories: padded(&record.directories, record.replicas.len()),
-            isr: record.isr.clone(),
-            removing: record.removing_replicas.clone(),
-            adding: record.adding_replicas.clone(),
-            elr: record.eligible_leader_replicas.clone().unwrap_or_default(),
-            last_known_elr: record.last_known_elr.clone().unwrap_or_default(),
-            leader: record.leader,
+            isr: NodeId::from_wire(&record.isr),
+            removing: NodeId::from_wire(&record.removing_replicas),
+            adding: NodeId::from_wire(&record.adding_replicas),
+            elr: NodeId::from_wire(record.eligible_leader_replicas.as_deref().unwrap_or_default()),
+            last_known_elr: NodeId::from_wire(record.last_known_elr.as_deref().unwrap_or_default()),
+            leader: NodeId(record.leader),
             leader_recovery: LeaderRecovery::from_code(record.leader_recovery_state)
                 .unwrap_or_default(),
-            leader_epoch: record.leader_epoch,
-            partition_epoch: record.partition_epoch,
+            leader_epoch: LeaderEpoch(record.leader_epoch),
+            partition_epoch: PartitionEpoch(record.partition_epoch),
         }
     }
 
     /// Returns a single record that recreates this partition.
     #[must_use]
     pub fn to_record(&self, topic_id: Uuid, partition_id: i32) -> PartitionRecord {
-        let list = |ids: &Vec<i32>| (!ids.is_empty()).then(|| ids.clone());
+        let list = |ids: &[NodeId]| (!ids.is_empty()).then(|| NodeId::to_wire(ids));
         PartitionRecord {
             partition_id,
             topic_id,
-            replicas: self.replicas.clone(),
-            isr: self.isr.clone(),
-            removing_replicas: self.removing.clone(),
-            adding_replicas: self.adding.clone(),
-            leader: self.leader,
+            replicas: NodeId::to_wire(&self.replicas),
+            isr: NodeId::to_wire(&self.isr),
+            removing_replicas: NodeId::to_wire(&self.removing),
+            adding_replicas: NodeId::to_wire(&self.adding),
+            leader: self.leader.0,
             leader_recovery_state: self.leader_recovery.code(),
-            leader_epoch: self.leader_epoch,
-            partition_epoch: self.partition_epoch,
+            leader_epoch: self.leader_epoch.0,
+            partition_epoch: self.partition_epoch.0,
             directories: self.directories.clone(),
             eligible_leader_replicas: list(&self.elr),
             last_known_elr: list(&self.last_known_elr),
@@ -123,7 +124,7 @@ impl PartitionImage {
     /// also bumps the leader epoch.
     pub fn merge(&mut self, change: &PartitionChangeRecord) {
         if let Some(replicas) = &change.replicas {
-            self.replicas.clone_from(replicas);
+            self.replicas = NodeId::from_wire(replicas);
             self.directories = padded(&self.directories, self.replicas.len());
         }
         if let Some(directories) = change.directories.as_ref().filter(|all| !all.is_empty()) {
@@ -135,18 +136,18 @@ impl PartitionImage {
         replace(&mut self.elr, change.eligible_leader_replicas.as_ref());
         replace(&mut self.last_known_elr, change.last_known_elr.as_ref());
         if change.leader != NO_LEADER_CHANGE {
-            self.leader = change.leader;
-            self.leader_epoch = self.leader_epoch.wrapping_add(1);
+            self.leader = NodeId(change.leader);
+            self.leader_epoch = LeaderEpoch(self.leader_epoch.0.wrapping_add(1));
         }
         if let Some(recovery) = LeaderRecovery::from_code(change.leader_recovery_state) {
             self.leader_recovery = recovery;
         }
-        self.partition_epoch = self.partition_epoch.wrapping_add(1);
+        self.partition_epoch = PartitionEpoch(self.partition_epoch.0.wrapping_add(1));
     }
 
     /// Returns the directory that holds a broker's replica.
     #[must_use]
-    pub fn directory_of(&self, broker: i32) -> Option<Uuid> {
+    pub fn directory_of(&self, broker: NodeId) -> Option<Uuid> {
         let at = self.replicas.iter().position(|replica| *replica == broker)?;
         self.directories.get(at).copied()
     }
@@ -159,7 +160,7 @@ impl PartitionImage {
 
     /// Returns the preferred leader, which is the first replica.
     #[must_use]
-    pub fn preferred_leader(&self) -> i32 {
+    pub fn preferred_leader(&self) -> NodeId {
         self.replicas.first().copied().unwrap_or(NO_LEADER)
     }
 
@@ -170,9 +171,10 @@ impl PartitionImage {
     }
 }
 
-fn replace(list: &mut Vec<i32>, with: Option<&Vec<i32>>) {
+fn replace(list: &mut Vec<NodeId>, with: Option<&Vec<i32>>) {
     if let Some(with) = with {
-        list.clone_from(with);
+        list.clear();
+        list.extend(with.iter().copied().map(NodeId));
     }
 }
 

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use ottla_ids::{BrokerEpoch, PartitionEpoch};
 use ottla_wire::Uuid;
 use ottla_wire::messages::client_quota_record::EntityData;
 use ottla_wire::messages::register_broker_record::{BrokerEndpoint, BrokerFeature};
@@ -221,16 +222,25 @@ fn removals_leave_an_empty_image() {
 fn partition_changes_alter_named_fields_and_raise_epochs() {
     let image = image_of(&everything());
     let changed = image.partition(TOPIC, 0).expect("created above");
-    assert_eq!((changed.leader, changed.leader_epoch, changed.partition_epoch), (1, 1, 1));
-    assert_eq!((&changed.isr, &changed.elr), (&vec![1], &vec![2]));
+    assert_eq!(
+        (changed.leader, changed.leader_epoch, changed.partition_epoch),
+        (NodeId(1), LeaderEpoch(1), PartitionEpoch(1))
+    );
+    assert_eq!((&changed.isr, &changed.elr), (&vec![NodeId(1)], &vec![NodeId(2)]));
     let untouched = image.partition(TOPIC, 1).expect("created above");
-    assert_eq!((untouched.leader, untouched.leader_epoch, untouched.partition_epoch), (2, 0, 0));
+    assert_eq!(
+        (untouched.leader, untouched.leader_epoch, untouched.partition_epoch),
+        (NodeId(2), LeaderEpoch(0), PartitionEpoch(0))
+    );
 
     let mut cleared = image.clone();
     let record = ClearElrRecord { topic_name: "b".to_owned(), ..Default::default() };
     cleared.apply(&record.into()).expect("the topic exists");
     assert_eq!(cleared.partition(TOPIC, 0).map(|partition| partition.elr.clone()), Some(vec![]));
-    assert_eq!(image.partition(TOPIC, 0).map(|partition| partition.elr.clone()), Some(vec![2]));
+    assert_eq!(
+        image.partition(TOPIC, 0).map(|partition| partition.elr.clone()),
+        Some(vec![NodeId(2)])
+    );
 }
 
 #[test]
@@ -260,15 +270,15 @@ fn records_that_do_not_fit_leave_the_image_unchanged() {
         ),
         (
             FenceBrokerRecord { id: 9, epoch: 1, ..Default::default() }.into(),
-            ApplyError::NoSuchBroker { record: "FenceBrokerRecord", id: 9 },
+            ApplyError::NoSuchBroker { record: "FenceBrokerRecord", id: NodeId(9) },
         ),
         (
             UnfenceBrokerRecord { id: 1, epoch: 1, ..Default::default() }.into(),
             ApplyError::OtherBrokerEpoch {
                 record: "UnfenceBrokerRecord",
-                id: 1,
-                epoch: 1,
-                current: 101,
+                id: NodeId(1),
+                epoch: BrokerEpoch(1),
+                current: BrokerEpoch(101),
             },
         ),
         (

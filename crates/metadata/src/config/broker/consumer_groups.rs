@@ -10,8 +10,7 @@ const fn number(
     least: i64,
     doc: &'static str,
 ) -> BrokerKey {
-    let terms = (Rule::AtLeast(least), Update::ReadOnly);
-    key(name, Kind::Int, Some(default), terms, Effect::Full, doc)
+    key(name, Kind::Int, Some(default), Rule::AtLeast(least), Update::ReadOnly, Effect::Full, doc)
 }
 
 /// The settings in this category.
@@ -20,7 +19,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "group.consumer.assignment.interval.ms",
         Kind::Int,
         Some("1000"),
-        (Rule::AtLeast(0), Update::ClusterWide),
+        Rule::AtLeast(0),
+        Update::ClusterWide,
         Effect::Full,
         "The minimum time between assignment updates for a consumer group.",
     ),
@@ -28,18 +28,16 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "group.consumer.assignors",
         Kind::List,
         Some("uniform,range"),
-        (
-            Rule::ListOf {
-                items: &[
-                    "uniform",
-                    "range",
-                    "org.apache.kafka.coordinator.group.assignor.UniformAssignor",
-                    "org.apache.kafka.coordinator.group.assignor.RangeAssignor",
-                ],
-                empty: false,
-            },
-            Update::ReadOnly,
-        ),
+        Rule::ListOf {
+            items: &[
+                "uniform",
+                "range",
+                "org.apache.kafka.coordinator.group.assignor.UniformAssignor",
+                "org.apache.kafka.coordinator.group.assignor.RangeAssignor",
+            ],
+            empty: false,
+        },
+        Update::ReadOnly,
         Effect::Full,
         "The server-side assignors that members can request; the first is the default.",
     ),
@@ -77,10 +75,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "group.consumer.migration.policy",
         Kind::String,
         Some("bidirectional"),
-        (
-            Rule::OneOfAnyCase(&["bidirectional", "disabled", "downgrade", "upgrade"]),
-            Update::ReadOnly,
-        ),
+        Rule::OneOfAnyCase(&["bidirectional", "disabled", "downgrade", "upgrade"]),
+        Update::ReadOnly,
         Effect::Full,
         "The protocol migrations allowed for a non-empty group: upgrade converts classic to \
          consumer, and downgrade does the reverse.",
@@ -121,10 +117,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "group.coordinator.rebalance.protocols",
         Kind::List,
         Some("classic,consumer,streams"),
-        (
-            Rule::ListOf { items: &["consumer", "classic", "share", "streams"], empty: false },
-            Update::ReadOnly,
-        ),
+        Rule::ListOf { items: &["consumer", "classic", "share", "streams"], empty: false },
+        Update::ReadOnly,
         Effect::Full,
         "The enabled group protocols, which must include classic.",
     ),

@@ -33,7 +33,8 @@ pub(super) const fn key(
     name: &'static str,
     kind: Kind,
     default: Option<&'static str>,
-    (rule, update): (Rule, Update),
+    rule: Rule,
+    update: Update,
     effect: Effect,
     doc: &'static str,
 ) -> BrokerKey {

@@ -11,7 +11,7 @@ const fn fixed(
     rule: Rule,
     doc: &'static str,
 ) -> BrokerKey {
-    key(name, Kind::Int, Some(default), (rule, Update::ReadOnly), Effect::Full, doc)
+    key(name, Kind::Int, Some(default), rule, Update::ReadOnly, Effect::Full, doc)
 }
 
 /// Kafka's built-in replica selectors for consumer fetches.
@@ -20,8 +20,15 @@ const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareRepl
 
 /// Defines a replication throttle, which is set during reassignments.
 const fn rate(name: &'static str, doc: &'static str) -> BrokerKey {
-    let rule = (Rule::AtLeast(0), Update::ClusterWide);
-    key(name, Kind::Long, Some("9223372036854775807"), rule, Effect::Full, doc)
+    key(
+        name,
+        Kind::Long,
+        Some("9223372036854775807"),
+        Rule::AtLeast(0),
+        Update::ClusterWide,
+        Effect::Full,
+        doc,
+    )
 }
 
 /// The settings in this category.
@@ -37,7 +44,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "controller.quorum.auto.join.enable",
         Kind::Boolean,
         Some("false"),
-        (Rule::Any, Update::ReadOnly),
+        Rule::Any,
+        Update::ReadOnly,
         Effect::Full,
         "Whether a controller that is not a voter automatically joins the quorum.",
     ),
@@ -101,7 +109,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "num.replica.fetchers",
         Kind::Int,
         Some("1"),
-        (Rule::AtLeast(1), Update::ClusterWide),
+        Rule::AtLeast(1),
+        Update::ClusterWide,
         Effect::Full,
         "The number of connections used to replicate from each source broker.",
     ),
@@ -141,7 +150,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "replica.selector.class",
         Kind::String,
         None,
-        (Rule::OneOf(&[LEADER_SELECTOR, RACK_AWARE_SELECTOR]), Update::ReadOnly),
+        Rule::OneOf(&[LEADER_SELECTOR, RACK_AWARE_SELECTOR]),
+        Update::ReadOnly,
         Effect::Full,
         "Which replica consumers read from: the leader or, with RackAwareReplicaSelector, a \
          replica in the consumer's client.rack.",

@@ -10,8 +10,7 @@ const fn number(
     least: i64,
     doc: &'static str,
 ) -> BrokerKey {
-    let terms = (Rule::AtLeast(least), Update::ReadOnly);
-    key(name, Kind::Int, Some(default), terms, Effect::Full, doc)
+    key(name, Kind::Int, Some(default), Rule::AtLeast(least), Update::ReadOnly, Effect::Full, doc)
 }
 
 /// The settings in this category.
@@ -20,7 +19,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "group.streams.assignment.interval.ms",
         Kind::Int,
         Some("1000"),
-        (Rule::AtLeast(0), Update::ClusterWide),
+        Rule::AtLeast(0),
+        Update::ClusterWide,
         Effect::Full,
         "The minimum time between assignment updates for a streams group.",
     ),
@@ -28,7 +28,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "group.streams.assignors",
         Kind::List,
         Some("sticky"),
-        (Rule::ListOf { items: &["sticky"], empty: false }, Update::ReadOnly),
+        Rule::ListOf { items: &["sticky"], empty: false },
+        Update::ReadOnly,
         Effect::Full,
         "The task assignors that streams groups can use.",
     ),
@@ -102,7 +103,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "group.streams.rack.aware.assignment.tags",
         Kind::List,
         Some(""),
-        (Rule::Any, Update::ReadOnly),
+        Rule::Any,
+        Update::ReadOnly,
         Effect::Full,
         "The client tags that streams group members must have; members are notified of missing \
          tags.",
