@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::NodeId;
 use ottla_metadata::{ApplyError, MetadataImage, MetadataVersion, TopicImage};
 use ottla_security::Principal;
 use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
+use ottla_time::MonotonicMillis;
+use ottla_wire::TopicIdPartition;
 use ottla_wire::messages::{MetadataRecord, RequestBody as WireRequest, ResponseBody};
 
 use crate::access::without_requester_before_v3;
@@ -32,9 +35,9 @@ pub enum Touch {
     /// The next election step after a broker is unfenced, or `None` when no steps remain.
     MissingLeadersDue(Option<ScanDue>),
     /// Due time of the next no-op record.
-    NoOpDue(Millis),
+    NoOpDue(MonotonicMillis),
     /// Time of the next removal of expired delegation tokens.
-    TokensDue(Millis),
+    TokensDue(MonotonicMillis),
 }
 
 /// A handler's result.
@@ -69,14 +72,14 @@ pub struct Controller {
     pub(crate) index: Index,
     pub(crate) sessions: Sessions,
     /// Offset of each broker's registration.
-    pub(crate) registered_at: BTreeMap<i32, Offset>,
+    pub(crate) registered_at: BTreeMap<NodeId, Offset>,
     /// The offset after the last record.
     pub(crate) next_offset: Offset,
     pub(crate) balance_due: Option<ScanDue>,
     pub(crate) unclean_election_due: Option<ScanDue>,
     pub(crate) missing_leaders_due: Option<ScanDue>,
-    pub(crate) no_op_due: Option<Millis>,
-    pub(crate) tokens_due: Option<Millis>,
+    pub(crate) no_op_due: Option<MonotonicMillis>,
+    pub(crate) tokens_due: Option<MonotonicMillis>,
     /// How far the wall clock is ahead of the monotonic time passed with requests.
     wall_clock_lead: Millis,
     /// The image from before an open metadata transaction.
@@ -132,8 +135,8 @@ impl Controller {
     }
 
     /// Converts monotonic time to the wall-clock time used in records.
-    pub(crate) fn wall_time(&self, now: Millis) -> Millis {
-        now + self.wall_clock_lead
+    pub(crate) fn wall_time(&self, now: MonotonicMillis) -> Millis {
+        now.0 + self.wall_clock_lead
     }
 
     /// Returns true while a metadata transaction is open.
@@ -153,7 +156,7 @@ impl Controller {
         requester: &Principal,
         mutations: MutationQuota,
         draw: &mut Draw,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Option<Outcome> {
         use WireRequest as R;
         let counted = |first_strict| Mutations::new(mutations, first_strict, version, now);
@@ -202,11 +205,11 @@ impl Controller {
         use MetadataRecord as R;
         match record {
             R::RegisterBroker(record) => {
-                self.registered_at.insert(record.broker_id, offset);
+                self.registered_at.insert(NodeId(record.broker_id), offset);
             }
             R::UnregisterBroker(record) => {
-                self.registered_at.remove(&record.broker_id);
-                self.sessions.forget(record.broker_id);
+                self.registered_at.remove(&NodeId(record.broker_id));
+                self.sessions.forget(NodeId(record.broker_id));
             }
             R::RemoveTopic(removed) => {
                 let topic = self.image.topics.by_id(removed.topic_id).cloned();
@@ -217,10 +220,12 @@ impl Controller {
                 return Ok(());
             }
             R::Partition(changed) => {
-                return self.take_partition((changed.topic_id, changed.partition_id), record);
+                let key = TopicIdPartition::new(changed.topic_id, changed.partition_id);
+                return self.take_partition(key, record);
             }
             R::PartitionChange(changed) => {
-                return self.take_partition((changed.topic_id, changed.partition_id), record);
+                let key = TopicIdPartition::new(changed.topic_id, changed.partition_id);
+                return self.take_partition(key, record);
             }
             R::ClearElr(_) => {
                 self.image.apply(record)?;
@@ -243,11 +248,12 @@ impl Controller {
 
     fn take_partition(
         &mut self,
-        key: crate::index::PartitionKey,
+        key: TopicIdPartition,
         record: &MetadataRecord,
     ) -> Result<(), ApplyError> {
-        let state =
-            |image: &MetadataImage| image.topics.by_id(key.0)?.partitions.get(&key.1).cloned();
+        let state = |image: &MetadataImage| {
+            image.topics.by_id(key.topic_id)?.partitions.get(&key.partition).cloned()
+        };
         let old = state(&self.image);
         self.image.apply(record)?;
         let new = state(&self.image);
@@ -262,7 +268,7 @@ impl Machine for Controller {
     type Record = MetadataRecord;
     type Touch = Touch;
 
-    fn decide(&self, token: Token, request: Request, now: Millis) -> Decision<Self> {
+    fn decide(&self, token: Token, request: Request, now: MonotonicMillis) -> Decision<Self> {
         let mut draw = Draw::new(request.seed);
         let (body, version) = match request.body {
             RequestBody::Activate => return self.activate(token, now),
@@ -279,7 +285,7 @@ impl Machine for Controller {
         }
     }
 
-    fn expire(&self, now: Millis) -> Decision<Self> {
+    fn expire(&self, now: MonotonicMillis) -> Decision<Self> {
         let one_broker = self
             .clear_one_returning()
             .or_else(|| self.fence_one_stale_broker(now))
@@ -297,9 +303,9 @@ impl Machine for Controller {
         decision
     }
 
-    fn next_deadline(&self) -> Option<Millis> {
+    fn next_deadline(&self) -> Option<MonotonicMillis> {
         if self.sessions.returning().is_some() || self.next_leaving().is_some() {
-            return Some(Millis::MIN);
+            return Some(MonotonicMillis(i64::MIN));
         }
         let session = self.next_stale_broker().map(|(at, _)| at);
         let looks = [self.missing_leaders_due, self.balance_due, self.unclean_election_due];

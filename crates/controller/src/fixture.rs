@@ -1,12 +1,14 @@
 //! A controller with a log and a clock, for tests.
 
+use ottla_ids::NodeId;
 use ottla_metadata::PartitionImage;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::properties::parse;
 use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
 use ottla_metadata::image::VersionRange;
 use ottla_metadata::version::{DISKLESS_MARK, ELR_VERSION, SUPPORTED_FEATURES};
-use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
+use ottla_state_machine::{Decision, Machine, Offset, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::Uuid;
 use ottla_wire::messages::broker_registration_request::Feature;
 use ottla_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
@@ -54,7 +56,7 @@ pub(crate) fn broker_record(id: i32, rack: Option<&str>, fenced: bool) -> Metada
 /// A controller with its own log and a manual clock.
 pub(crate) struct TestController {
     pub controller: Controller,
-    pub now: Millis,
+    pub now: MonotonicMillis,
     pub offset: Offset,
     /// Features that registering brokers advertise in addition to Kafka's.
     pub marks: Vec<(&'static str, VersionRange)>,
@@ -64,12 +66,13 @@ pub(crate) struct TestController {
 impl TestController {
     /// Creates an active controller on a new log.
     pub fn new() -> Self {
-        Self::begun_with(Settings::new("cluster", 1, ServerConfig::default()))
+        Self::begun_with(Settings::new("cluster", NodeId(1), ServerConfig::default()))
     }
 
     pub fn begun_with(settings: Settings) -> Self {
         let controller = Controller::new(settings);
-        let mut lab = Self { controller, now: 1_000, offset: 0, marks: Vec::new(), seed: 0 };
+        let mut lab =
+            Self { controller, now: MonotonicMillis(1_000), offset: 0, marks: Vec::new(), seed: 0 };
         lab.run(Request::activate([0, 0]));
         lab
     }
@@ -83,7 +86,7 @@ impl TestController {
 
     /// Creates a controller with unfenced brokers and eligible leader replicas disabled.
     pub fn without_elr(brokers: &[i32]) -> Self {
-        let mut settings = Settings::new("cluster", 1, ServerConfig::default());
+        let mut settings = Settings::new("cluster", NodeId(1), ServerConfig::default());
         settings.bootstrap_features.retain(|(name, _)| name != ELR_VERSION);
         let mut lab = Self::begun_with(settings);
         lab.add_brokers(brokers);
@@ -95,7 +98,7 @@ impl TestController {
         let file =
             format!("{SYSTEM_ENABLE}=true\n{STORE_URL}=file:///a\ndefault.replication.factor=2");
         let (server, _) = ServerConfig::new(parse(&file)).expect("valid");
-        let mut settings = Settings::new("cluster", 1, server);
+        let mut settings = Settings::new("cluster", NodeId(1), server);
         settings.bootstrap_features.retain(|(name, _)| has_elr || name != ELR_VERSION);
         let mut lab = Self::begun_with(settings);
         lab.marks.push(DISKLESS_MARK);
@@ -186,7 +189,7 @@ impl TestController {
     }
 
     pub fn epoch(&self, broker: i32) -> i64 {
-        self.controller.image.broker(broker).map_or(-1, |broker| broker.epoch)
+        self.controller.image.broker(NodeId(broker)).map_or(-1, |broker| broker.epoch.0)
     }
 
     /// Creates a topic whose partitions have these replicas.

@@ -1,6 +1,7 @@
 //! Replays a metadata log written by Apache Kafka 4.3.1.
 
 use bytes::Bytes;
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_metadata::{MetadataImage, NO_LEADER, Provenance, Replayer};
 use ottla_state_machine::Machine;
 use ottla_wire::messages::MetadataRecord;
@@ -39,10 +40,10 @@ fn records_are_written_again_as_kafka_wrote_them() {
 #[test]
 fn kafkas_log_is_replayed_without_loss() {
     let mut replayer = Replayer::default();
-    let mut controller = Controller::new(Settings::new("cluster", 1, Default::default()));
+    let mut controller = Controller::new(Settings::new("cluster", NodeId(1), Default::default()));
     for batch in kafkas_log() {
         let last = batch.last().expect("a batch has records").0;
-        let provenance = Provenance { offset: last, epoch: 1, timestamp_ms: 0 };
+        let provenance = Provenance { offset: last, epoch: LeaderEpoch(1), timestamp_ms: 0 };
         let records = batch.iter().map(|(_, record, ..)| record);
         replayer.batch(records, provenance).expect("Kafka's records fit");
         for (offset, record, ..) in &batch {
@@ -53,17 +54,21 @@ fn kafkas_log_is_replayed_without_loss() {
     let image = MetadataImage { provenance: Provenance::EMPTY, ..replayer.image().clone() };
     assert_eq!(*controller.image(), image);
 
-    let broker = image.broker(1).expect("it registered");
+    let broker = image.broker(NodeId(1)).expect("it registered");
     assert!(broker.fenced && broker.in_controlled_shutdown);
-    assert_eq!((broker.epoch, broker.endpoints[0].port), (15, 29731));
+    assert_eq!((broker.epoch, broker.endpoints[0].port), (BrokerEpoch(15), 29731));
     assert_eq!(image.feature_level("transaction.version"), 2);
     assert_eq!((image.controllers.len(), image.configs.iter().count()), (1, 5));
     let topic = image.topics.by_name("ok.1").expect("it was created");
     for (index, partition) in &topic.partitions {
         // The last broker did a controlled shutdown, so there is no leader and the broker is in the
         // ELR.
-        assert_eq!((partition.leader, partition.leader_epoch), (NO_LEADER, 1), "{index}");
-        assert_eq!((&partition.isr, &partition.elr), (&vec![], &vec![1]), "{index}");
+        assert_eq!(
+            (partition.leader, partition.leader_epoch),
+            (NO_LEADER, LeaderEpoch(1)),
+            "{index}"
+        );
+        assert_eq!((&partition.isr, &partition.elr), (&vec![], &vec![NodeId(1)]), "{index}");
     }
 
     let mut again = MetadataImage::empty();

@@ -6,25 +6,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use ottla_ids::NodeId;
 use ottla_metadata::{MetadataImage, NO_LEADER, PartitionImage, TopicImage};
-use ottla_wire::Uuid;
-
-/// A partition by topic id and index.
-pub(crate) type PartitionKey = (Uuid, i32);
+use ottla_wire::{TopicIdPartition, Uuid};
 
 /// Partitions by broker, directory and state, and topics by normalized name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Index {
     /// Partitions by ISR member. Leaderless partitions are listed under `NO_LEADER` in `led`.
-    in_sync: BTreeMap<i32, BTreeSet<PartitionKey>>,
+    in_sync: BTreeMap<NodeId, BTreeSet<TopicIdPartition>>,
     /// Leaderless partitions with a single ISR member, by that broker. They are not in `in_sync`.
-    waiting_for: BTreeMap<i32, BTreeSet<PartitionKey>>,
-    eligible: BTreeMap<i32, BTreeSet<PartitionKey>>,
-    led: BTreeMap<i32, BTreeSet<PartitionKey>>,
-    in_directory: BTreeMap<Uuid, BTreeSet<PartitionKey>>,
+    waiting_for: BTreeMap<NodeId, BTreeSet<TopicIdPartition>>,
+    eligible: BTreeMap<NodeId, BTreeSet<TopicIdPartition>>,
+    led: BTreeMap<NodeId, BTreeSet<TopicIdPartition>>,
+    in_directory: BTreeMap<Uuid, BTreeSet<TopicIdPartition>>,
     /// Partitions whose leader is not the preferred one.
-    imbalanced: BTreeSet<PartitionKey>,
-    pub reassigning: BTreeSet<PartitionKey>,
+    imbalanced: BTreeSet<TopicIdPartition>,
+    pub reassigning: BTreeSet<TopicIdPartition>,
     /// Topics with `.` or `_` in their names, keyed by the name with every `.` replaced by `_`.
     collisions: BTreeMap<String, BTreeSet<Arc<str>>>,
 }
@@ -35,7 +33,7 @@ impl Index {
         for topic in image.topics.iter() {
             index.add_topic(&topic.name);
             for (partition, state) in &topic.partitions {
-                index.partition((topic.id, *partition), None, Some(state));
+                index.partition(TopicIdPartition::new(topic.id, *partition), None, Some(state));
             }
         }
         index
@@ -57,14 +55,14 @@ impl Index {
             }
         }
         for (partition, state) in &topic.partitions {
-            self.partition((topic.id, *partition), Some(state), None);
+            self.partition(TopicIdPartition::new(topic.id, *partition), Some(state), None);
         }
     }
 
     /// Updates the indexes for a partition that changed from `old` to `new`.
     pub fn partition(
         &mut self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         old: Option<&PartitionImage>,
         new: Option<&PartitionImage>,
     ) {
@@ -106,48 +104,54 @@ impl Index {
     fn in_sync_sets(
         &mut self,
         partition: &PartitionImage,
-    ) -> &mut BTreeMap<i32, BTreeSet<PartitionKey>> {
+    ) -> &mut BTreeMap<NodeId, BTreeSet<TopicIdPartition>> {
         let is_waiting = !partition.has_leader() && partition.isr.len() == 1;
         if is_waiting { &mut self.waiting_for } else { &mut self.in_sync }
     }
 
     /// Returns the partitions whose ISR includes the broker.
-    pub fn in_sync(&self, broker: i32) -> impl Iterator<Item = PartitionKey> {
+    pub fn in_sync(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
         self.served_in_sync(broker).chain(self.waiting_for(broker))
     }
 
     /// Like `in_sync`, but excludes leaderless partitions that are waiting for this broker.
-    pub fn served_in_sync(&self, broker: i32) -> impl Iterator<Item = PartitionKey> {
+    pub fn served_in_sync(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
         members(&self.in_sync, broker)
     }
 
     /// Returns the leaderless partitions whose only ISR member is this broker.
-    pub fn waiting_for(&self, broker: i32) -> impl Iterator<Item = PartitionKey> {
+    pub fn waiting_for(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
         members(&self.waiting_for, broker)
     }
 
     /// Returns the partitions not led by their preferred replica, resuming past `after`.
-    pub fn imbalanced(&self, after: Option<PartitionKey>) -> impl Iterator<Item = PartitionKey> {
+    pub fn imbalanced(
+        &self,
+        after: Option<TopicIdPartition>,
+    ) -> impl Iterator<Item = TopicIdPartition> {
         following(&self.imbalanced, after)
     }
 
     /// Returns the leaderless partitions, resuming past `after`.
-    pub fn leaderless(&self, after: Option<PartitionKey>) -> impl Iterator<Item = PartitionKey> {
+    pub fn leaderless(
+        &self,
+        after: Option<TopicIdPartition>,
+    ) -> impl Iterator<Item = TopicIdPartition> {
         self.led.get(&NO_LEADER).into_iter().flat_map(move |set| following(set, after))
     }
 
     /// Returns the partitions whose eligible leader replicas include the broker.
-    pub fn eligible(&self, broker: i32) -> impl Iterator<Item = PartitionKey> {
+    pub fn eligible(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
         members(&self.eligible, broker)
     }
 
     /// Returns the partitions that the broker leads, or the leaderless partitions for `NO_LEADER`.
-    pub fn led_by(&self, broker: i32) -> impl Iterator<Item = PartitionKey> {
+    pub fn led_by(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
         members(&self.led, broker)
     }
 
     /// Returns the partitions with a replica in the directory.
-    pub fn in_directory(&self, directory: Uuid) -> impl Iterator<Item = PartitionKey> {
+    pub fn in_directory(&self, directory: Uuid) -> impl Iterator<Item = TopicIdPartition> {
         members(&self.in_directory, directory)
     }
 
@@ -163,20 +167,24 @@ fn collision_name(name: &str) -> Option<String> {
 }
 
 fn following(
-    set: &BTreeSet<PartitionKey>,
-    after: Option<PartitionKey>,
-) -> impl Iterator<Item = PartitionKey> {
+    set: &BTreeSet<TopicIdPartition>,
+    after: Option<TopicIdPartition>,
+) -> impl Iterator<Item = TopicIdPartition> {
     set.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded)).copied()
 }
 
 fn members<K: Ord>(
-    sets: &BTreeMap<K, BTreeSet<PartitionKey>>,
+    sets: &BTreeMap<K, BTreeSet<TopicIdPartition>>,
     of: K,
-) -> impl Iterator<Item = PartitionKey> {
+) -> impl Iterator<Item = TopicIdPartition> {
     sets.get(&of).into_iter().flatten().copied()
 }
 
-fn remove<K: Ord>(sets: &mut BTreeMap<K, BTreeSet<PartitionKey>>, from: &K, key: PartitionKey) {
+fn remove<K: Ord>(
+    sets: &mut BTreeMap<K, BTreeSet<TopicIdPartition>>,
+    from: &K,
+    key: TopicIdPartition,
+) {
     if let Some(set) = sets.get_mut(from) {
         set.remove(&key);
         if set.is_empty() {

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ottla_security::quota::MutationQuotas;
-use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 
 use crate::refusal::Refusal;
@@ -47,14 +47,19 @@ pub(crate) struct Mutations {
     /// False for older clients, which do not understand the throttling error. Their requests
     /// succeed, and the next request is delayed.
     is_strict: bool,
-    now: Millis,
+    now: MonotonicMillis,
     delay_ms: i64,
 }
 
 impl Mutations {
     /// Tracks a request of `version`, for an API that can reject over-quota requests since version
     /// `first_strict`.
-    pub fn new(quota: MutationQuota, first_strict: i16, version: i16, now: Millis) -> Self {
+    pub fn new(
+        quota: MutationQuota,
+        first_strict: i16,
+        version: i16,
+        now: MonotonicMillis,
+    ) -> Self {
         Self { quota, is_strict: version >= first_strict, now, delay_ms: 0 }
     }
 
@@ -67,10 +72,10 @@ impl Mutations {
         let mut quotas = quotas.lock().unwrap_or_else(PoisonError::into_inner);
         let partitions = partitions as f64;
         if !self.is_strict {
-            self.delay_ms = quotas.record(user, client_id, partitions, self.now);
+            self.delay_ms = quotas.record(user, client_id, partitions, self.now.0);
             return Ok(());
         }
-        quotas.record_strictly(user, client_id, partitions, self.now).map_err(|delay_ms| {
+        quotas.record_strictly(user, client_id, partitions, self.now.0).map_err(|delay_ms| {
             self.delay_ms = delay_ms;
             Refusal::silent(ErrorCode::ThrottlingQuotaExceeded)
         })
@@ -112,7 +117,8 @@ mod tests {
     fn ask(
         lab: &mut TestController,
         quotas: &Arc<Mutex<MutationQuotas>>,
-        (body, version): (impl Into<RequestBody>, i16),
+        body: impl Into<RequestBody>,
+        version: i16,
     ) -> (Vec<i16>, i32, usize) {
         let quota = MutationQuota::new(Arc::clone(quotas), "u", "c");
         let (records, response) = lab.run(Request::call(body, version, [1, 2]).under(quota));
@@ -149,7 +155,7 @@ mod tests {
         let mut lab = TestController::with_brokers(&[1]);
         let quotas = one_per_second();
         let first = create(&[("a", 10), ("b", 3), ("c", 1)]);
-        assert_eq!(ask(&mut lab, &quotas, (first, 7)), (vec![0, 0, 89], 2000, 15));
+        assert_eq!(ask(&mut lab, &quotas, first, 7), (vec![0, 0, 89], 2000, 15));
         let more = CreatePartitionsRequest {
             topics: vec![CreatePartitionsTopic {
                 name: "a".to_owned(),
@@ -159,21 +165,21 @@ mod tests {
             }],
             ..CreatePartitionsRequest::default()
         };
-        assert_eq!(ask(&mut lab, &quotas, (more.clone(), 3)), (vec![89], 2000, 0));
+        assert_eq!(ask(&mut lab, &quotas, more.clone(), 3), (vec![89], 2000, 0));
         let delete =
             DeleteTopicsRequest { topic_names: vec!["b".to_owned()], ..Default::default() };
-        assert_eq!(ask(&mut lab, &quotas, (delete.clone(), 5)), (vec![89], 2000, 0));
+        assert_eq!(ask(&mut lab, &quotas, delete.clone(), 5), (vec![89], 2000, 0));
         lab.now += 2000;
-        assert_eq!(ask(&mut lab, &quotas, (more, 3)), (vec![0], 0, 1));
-        assert_eq!(ask(&mut lab, &quotas, (delete, 5)), (vec![89], 1000, 0));
+        assert_eq!(ask(&mut lab, &quotas, more, 3), (vec![0], 0, 1));
+        assert_eq!(ask(&mut lab, &quotas, delete, 5), (vec![89], 1000, 0));
     }
 
     #[test]
     fn requests_of_old_versions_are_done_and_delayed() {
         let mut lab = TestController::with_brokers(&[1]);
         let quotas = one_per_second();
-        assert_eq!(ask(&mut lab, &quotas, (create(&[("a", 12)]), 5)), (vec![0], 1000, 13));
-        assert_eq!(ask(&mut lab, &quotas, (create(&[("b", 1)]), 5)), (vec![0], 2000, 2));
-        assert_eq!(ask(&mut lab, &quotas, (create(&[("c", 1)]), 6)), (vec![89], 2000, 0));
+        assert_eq!(ask(&mut lab, &quotas, create(&[("a", 12)]), 5), (vec![0], 1000, 13));
+        assert_eq!(ask(&mut lab, &quotas, create(&[("b", 1)]), 5), (vec![0], 2000, 2));
+        assert_eq!(ask(&mut lab, &quotas, create(&[("c", 1)]), 6), (vec![89], 2000, 0));
     }
 }

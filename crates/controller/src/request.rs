@@ -1,5 +1,6 @@
 //! Requests to the controller, its responses and its settings.
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::version::BOOTSTRAP_FEATURES;
 use ottla_security::Principal;
@@ -88,7 +89,7 @@ impl Response {
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub cluster_id: String,
-    pub node_id: i32,
+    pub node_id: NodeId,
     /// The node's own configuration.
     pub server: ServerConfig,
     /// Feature levels to write to an empty log.
@@ -100,7 +101,7 @@ pub struct Settings {
 impl Settings {
     /// Creates settings that bootstrap a cluster with the latest feature levels.
     #[must_use]
-    pub fn new(cluster_id: &str, node_id: i32, server: ServerConfig) -> Self {
+    pub fn new(cluster_id: &str, node_id: NodeId, server: ServerConfig) -> Self {
         let features = BOOTSTRAP_FEATURES.iter();
         Self {
             cluster_id: cluster_id.to_owned(),

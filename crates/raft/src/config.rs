@@ -1,5 +1,6 @@
 //! Configuration of a Raft replica.
 
+use ottla_ids::NodeId;
 use ottla_wire::Uuid;
 
 use crate::replica::{Address, Endpoints, ReplicaKey};
@@ -84,7 +85,7 @@ impl QuorumConfig {
 
     /// Returns true if a request is addressed to this replica. Older versions specify no recipient
     /// and always match.
-    pub(crate) fn is_addressed(&self, id: i32, directory_id: Uuid) -> bool {
-        id < 0 || ReplicaKey { id, directory_id }.matches(self.replica)
+    pub(crate) fn is_addressed(&self, id: NodeId, directory_id: Uuid) -> bool {
+        !id.is_valid() || ReplicaKey { id, directory_id }.matches(self.replica)
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Version 1 adds timestamps. Version 2 adds directory IDs, endpoints and error messages.
 
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::describe_quorum_response::{
     Listener, Node, PartitionData, ReplicaState, TopicData,
 };
@@ -36,11 +37,13 @@ impl Quorum {
         };
         let describe = |progress: &Progress| {
             let is_leader = progress.key.matches(own);
-            let time = |at: Option<i64>| if is_leader { now } else { at.unwrap_or(-1) };
+            let time = |at: Option<MonotonicMillis>| {
+                if is_leader { now.0 } else { at.map_or(-1, |at| at.0) }
+            };
             let directory_id =
                 if version >= NODES_FROM { progress.key.directory_id } else { Uuid::ZERO };
             ReplicaState {
-                replica_id: progress.key.id,
+                replica_id: progress.key.id.0,
                 replica_directory_id: directory_id,
                 log_end_offset: progress.end.unwrap_or(-1),
                 last_fetch_timestamp: time(progress.fetched_at),
@@ -50,8 +53,8 @@ impl Quorum {
         };
         let partition = PartitionData {
             partition_index: PARTITION,
-            leader_id: own.id,
-            leader_epoch: epoch,
+            leader_id: own.id.0,
+            leader_epoch: epoch.0,
             high_watermark: leader.high_watermark.unwrap_or(-1),
             current_voters: leader.voters().map(describe).collect(),
             observers: leader.observers(now).map(describe).collect(),
@@ -64,7 +67,7 @@ impl Quorum {
         };
         let voters = self.log.voters().iter().filter(|_| version >= NODES_FROM);
         let nodes = voters.map(|voter| Node {
-            node_id: voter.key.id,
+            node_id: voter.key.id.0,
             listeners: endpoints_into!(voter.endpoints, Listener),
             ..Node::default()
         });

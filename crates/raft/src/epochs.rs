@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use ottla_ids::{LeaderEpoch, NodeId};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::begin_quorum_epoch_request::{self as begin_request, LeaderEndpoint};
 use ottla_wire::messages::end_quorum_epoch_request::{self as end_request, ReplicaInfo};
@@ -14,7 +16,6 @@ use ottla_wire::messages::{
     end_quorum_epoch_response as end_response,
 };
 
-use crate::event::Millis;
 use crate::messages::{PARTITION, TOPIC, only};
 use crate::quorum::Quorum;
 use crate::replica::{Endpoints, ReplicaKey, endpoints_from, endpoints_into};
@@ -31,8 +32,8 @@ macro_rules! epoch_response {
         let partition = $module::PartitionData {
             partition_index: PARTITION,
             error_code: $outcome.err().unwrap_or(ErrorCode::None).code(),
-            leader_id: leader.id,
-            leader_epoch: leader.epoch,
+            leader_id: leader.id.0,
+            leader_epoch: leader.epoch.0,
             ..$module::PartitionData::default()
         };
         let topic = $module::TopicData {
@@ -42,7 +43,7 @@ macro_rules! epoch_response {
         };
         let endpoint = leader.address.filter(|_| $version >= ENDPOINTS_FROM);
         let endpoint = endpoint.map(|address| $module::NodeEndpoint {
-            node_id: leader.id,
+            node_id: leader.id.0,
             host: address.host,
             port: address.port,
             ..$module::NodeEndpoint::default()
@@ -69,8 +70,8 @@ impl Quorum {
         let partition = begin_request::PartitionData {
             partition_index: PARTITION,
             voter_directory_id: voter.directory_id,
-            leader_id: self.config.replica.id,
-            leader_epoch: self.epoch,
+            leader_id: self.config.replica.id.0,
+            leader_epoch: self.epoch.0,
             ..begin_request::PartitionData::default()
         };
         let topic = begin_request::TopicData {
@@ -80,7 +81,7 @@ impl Quorum {
         };
         BeginQuorumEpochRequest {
             cluster_id: Some(self.config.cluster_id.clone()),
-            voter_id: voter.id,
+            voter_id: voter.id.0,
             topics: vec![topic],
             leader_endpoints: endpoints_into!(self.config.endpoints, LeaderEndpoint),
             ..BeginQuorumEpochRequest::default()
@@ -107,8 +108,13 @@ impl Quorum {
             return refused(ErrorCode::InvalidRequest);
         };
         let endpoints = endpoints_from!(request.leader_endpoints);
-        let begun = self.accept_leader(partition.leader_id, partition.leader_epoch, endpoints);
-        let is_addressed = self.config.is_addressed(request.voter_id, partition.voter_directory_id);
+        let begun = self.accept_leader(
+            NodeId(partition.leader_id),
+            LeaderEpoch(partition.leader_epoch),
+            endpoints,
+        );
+        let is_addressed =
+            self.config.is_addressed(NodeId(request.voter_id), partition.voter_directory_id);
         let begun = if is_addressed { begun } else { begun.and(Err(ErrorCode::InvalidVoterKey)) };
         epoch_response!(
             begin_response::BeginQuorumEpochResponse,
@@ -124,16 +130,16 @@ impl Quorum {
         let Some(partition) = partition.filter(|_| response.error_code == 0) else { return false };
         let outcome = self.outcome(
             partition.error_code,
-            partition.leader_id,
-            partition.leader_epoch,
+            NodeId(partition.leader_id),
+            LeaderEpoch(partition.leader_epoch),
             &response.node_endpoints,
         );
         self.settle(outcome).unwrap_or(true)
     }
 
     /// Asks the voters to elect another leader. Returns when to try again.
-    pub(crate) fn announce_end(&mut self, voters: &BTreeSet<i32>) -> Millis {
-        let mut next = Millis::MAX;
+    pub(crate) fn announce_end(&mut self, voters: &BTreeSet<NodeId>) -> MonotonicMillis {
+        let mut next = MonotonicMillis::MAX;
         for voter in voters {
             let Some(to) = self.voter_destination(*voter) else { continue };
             self.try_send(to, |quorum| quorum.end_epoch_request().into());
@@ -148,15 +154,15 @@ impl Quorum {
             _ => &[],
         };
         let candidate = |key: &ReplicaKey| ReplicaInfo {
-            candidate_id: key.id,
+            candidate_id: key.id.0,
             candidate_directory_id: key.directory_id,
             ..ReplicaInfo::default()
         };
         let partition = end_request::PartitionData {
             partition_index: PARTITION,
-            leader_id: self.config.replica.id,
-            leader_epoch: self.epoch,
-            preferred_successors: successors.iter().map(|key| key.id).collect(),
+            leader_id: self.config.replica.id.0,
+            leader_epoch: self.epoch.0,
+            preferred_successors: successors.iter().map(|key| key.id.0).collect(),
             preferred_candidates: successors.iter().map(candidate).collect(),
             ..end_request::PartitionData::default()
         };
@@ -193,10 +199,14 @@ impl Quorum {
             return refused(ErrorCode::InvalidRequest);
         };
         let endpoints = endpoints_from!(request.leader_endpoints);
-        let ended = self.accept_leader(partition.leader_id, partition.leader_epoch, endpoints);
+        let ended = self.accept_leader(
+            NodeId(partition.leader_id),
+            LeaderEpoch(partition.leader_epoch),
+            endpoints,
+        );
         let wait_ms = self.succession_wait_ms(partition);
         if let (Ok(()), State::Follower(follower)) = (&ended, &mut self.state)
-            && follower.leader == partition.leader_id
+            && follower.leader == NodeId(partition.leader_id)
         {
             follower.fetch_until = self.now + wait_ms;
         }
@@ -217,10 +227,10 @@ impl Quorum {
         let named = candidates.iter().position(|candidate| {
             let id = candidate.candidate_id;
             let directory_id = candidate.candidate_directory_id;
-            ReplicaKey { id, directory_id }.matches(own)
+            ReplicaKey { id: NodeId(id), directory_id }.matches(own)
         });
         let (rank, count) = if candidates.is_empty() {
-            (ids.iter().position(|id| *id == own.id), ids.len())
+            (ids.iter().position(|id| NodeId(*id) == own.id), ids.len())
         } else {
             (named, candidates.len())
         };
@@ -240,15 +250,15 @@ impl Quorum {
     /// Handles a voter's EndQuorumEpoch response.
     pub(crate) fn on_end_epoch_response(
         &mut self,
-        peer: i32,
+        peer: NodeId,
         response: &EndQuorumEpochResponse,
     ) -> bool {
         let partition = only(&response.topics).and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|_| response.error_code == 0) else { return false };
         let outcome = self.outcome(
             partition.error_code,
-            partition.leader_id,
-            partition.leader_epoch,
+            NodeId(partition.leader_id),
+            LeaderEpoch(partition.leader_epoch),
             &response.node_endpoints,
         );
         if let Some(is_success) = self.settle(outcome) {
@@ -262,8 +272,8 @@ impl Quorum {
 
     fn accept_leader(
         &mut self,
-        leader: i32,
-        epoch: i32,
+        leader: NodeId,
+        epoch: LeaderEpoch,
         endpoints: Endpoints,
     ) -> Result<(), ErrorCode> {
         self.check_election_request(leader, epoch)?;

@@ -1,14 +1,12 @@
 //! The events that the quorum consumes and the effects that its driver executes.
 
 use bytes::Bytes;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_wire::codec::Records;
 use ottla_wire::messages::{RequestBody, ResponseBody};
 
 use crate::log_index::LogPosition;
 use crate::replica::Address;
-
-/// Monotonic time in milliseconds, starting from the wall-clock time at startup.
-pub type Millis = i64;
 
 /// Identifies a received request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -35,7 +33,7 @@ pub enum Event {
     /// see [`Quorum::check_kraft_version`](crate::Quorum::check_kraft_version).
     UpgradeKRaftVersion(i16),
     /// Gives up the leadership of an epoch. Ignored in other epochs.
-    Resign { epoch: i32 },
+    Resign { epoch: LeaderEpoch },
     /// Starts a graceful shutdown, which ends with [`Effect::Stopped`].
     Shutdown,
 }
@@ -66,7 +64,7 @@ pub enum SendFailure {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Destination {
     /// Node id; negative for a bootstrap server, whose id is unknown.
-    pub id: i32,
+    pub id: NodeId,
     pub address: Address,
 }
 
@@ -106,8 +104,8 @@ pub enum Effect {
 /// earlier epochs, and only until it resigns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
-    pub epoch: i32,
-    pub leader: Option<i32>,
+    pub epoch: LeaderEpoch,
+    pub leader: Option<NodeId>,
 }
 
 /// A conflict between logs, which means that some disk has lost committed records.
@@ -119,7 +117,7 @@ pub enum Fault {
         "leader {leader} of epoch {epoch} has different records starting at offset {offset}, \
          but the records before {high_watermark} were committed"
     )]
-    CommittedRecordsLost { leader: i32, epoch: i32, offset: i64, high_watermark: i64 },
+    CommittedRecordsLost { leader: NodeId, epoch: LeaderEpoch, offset: i64, high_watermark: i64 },
 }
 
 /// Bytes that the driver adds to a response with [`Piece::place`].

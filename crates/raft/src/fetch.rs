@@ -4,6 +4,7 @@
 //! directory IDs. Version 18 adds the follower's high watermark, so that the leader can respond
 //! immediately when its own high watermark is higher.
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::fetch_request::FetchPartition;
 use ottla_wire::messages::fetch_response::{
@@ -53,19 +54,19 @@ impl Quorum {
             version,
             listener,
             position: LogPosition {
-                epoch: partition.last_fetched_epoch,
+                epoch: LeaderEpoch(partition.last_fetched_epoch),
                 offset: partition.fetch_offset,
             },
             bytes_max: request.max_bytes,
             until: self.now + i64::from(request.max_wait_ms),
         };
         let id = request.replica_state.replica_id.max(request.replica_id);
-        let replica = ReplicaKey { id, directory_id: partition.replica_directory_id };
-        if let Err(code) = self.check_fetch(partition, request.max_wait_ms, id) {
+        let replica = ReplicaKey { id: NodeId(id), directory_id: partition.replica_directory_id };
+        if let Err(code) = self.check_fetch(partition, request.max_wait_ms, NodeId(id)) {
             return self.refuse_fetch(fetch, code);
         }
         let position = self.log.check(fetch.position);
-        if position == FetchPosition::Valid && replica.id >= 0 {
+        if position == FetchPosition::Valid && replica.id.is_valid() {
             let end = self.log.end();
             let now = self.now;
             if let State::Leader(leader) = &mut self.state {
@@ -94,7 +95,7 @@ impl Quorum {
         &self,
         request: &FetchPartition,
         max_wait_ms: i32,
-        replica: i32,
+        replica: NodeId,
     ) -> Result<(), ErrorCode> {
         let is_possible = max_wait_ms >= 0
             && request.fetch_offset >= 0
@@ -102,7 +103,7 @@ impl Quorum {
         if !is_possible {
             return Err(ErrorCode::InvalidRequest);
         }
-        self.check_leader_request(request.current_leader_epoch)?;
+        self.check_leader_request(LeaderEpoch(request.current_leader_epoch))?;
         if replica == self.config.replica.id { Err(ErrorCode::InvalidRequest) } else { Ok(()) }
     }
 
@@ -149,12 +150,15 @@ impl Quorum {
             }
             FetchPosition::Valid => {}
             FetchPosition::Diverging(LogPosition { epoch, offset }) => {
-                partition.diverging_epoch =
-                    EpochEndOffset { epoch, end_offset: offset, ..EpochEndOffset::default() };
+                partition.diverging_epoch = EpochEndOffset {
+                    epoch: epoch.0,
+                    end_offset: offset,
+                    ..EpochEndOffset::default()
+                };
             }
             FetchPosition::Snapshot(LogPosition { epoch, offset }) => {
                 partition.snapshot_id =
-                    SnapshotId { epoch, end_offset: offset, ..SnapshotId::default() };
+                    SnapshotId { epoch: epoch.0, end_offset: offset, ..SnapshotId::default() };
             }
         }
         self.send_fetch_response(&fetch, partition, piece);
@@ -171,8 +175,8 @@ impl Quorum {
             partition_index: PARTITION,
             log_start_offset: self.log.start(),
             current_leader: LeaderIdAndEpoch {
-                leader_id: leader.id,
-                leader_epoch: leader.epoch,
+                leader_id: leader.id.0,
+                leader_epoch: leader.epoch.0,
                 ..LeaderIdAndEpoch::default()
             },
             records: Some(bytes::Bytes::new().into()),
@@ -186,7 +190,7 @@ impl Quorum {
         };
         let address = leader.address.filter(|_| fetch.version >= FETCH_ENDPOINTS_FROM);
         let endpoint = address.map(|address| NodeEndpoint {
-            node_id: leader.id,
+            node_id: leader.id.0,
             host: address.host,
             port: i32::from(address.port),
             ..NodeEndpoint::default()
@@ -234,7 +238,7 @@ impl Quorum {
             let directory_id = requested.replica_directory_id;
             let now = self.now;
             if let State::Leader(leader) = &mut self.state {
-                leader.heard_from(ReplicaKey { id, directory_id }, now);
+                leader.heard_from(ReplicaKey { id: NodeId(id), directory_id }, now);
             }
         }
         let leader = self.leader_info(listener);
@@ -245,8 +249,8 @@ impl Quorum {
             ..snapshot_response::PartitionSnapshot::default()
         };
         if is_metadata {
-            partition.current_leader.leader_id = leader.id;
-            partition.current_leader.leader_epoch = leader.epoch;
+            partition.current_leader.leader_id = leader.id.0;
+            partition.current_leader.leader_epoch = leader.epoch.0;
         }
         if let Ok((size, _)) = piece {
             partition.snapshot_id.end_offset = requested.snapshot_id.end_offset;
@@ -261,7 +265,7 @@ impl Quorum {
         };
         let address = leader.address.filter(|_| version >= SNAPSHOT_ENDPOINTS_FROM);
         let endpoint = address.map(|address| snapshot_response::NodeEndpoint {
-            node_id: leader.id,
+            node_id: leader.id.0,
             host: address.host,
             port: address.port,
             ..snapshot_response::NodeEndpoint::default()
@@ -280,9 +284,9 @@ impl Quorum {
         request: &PartitionSnapshot,
         bytes_max: i32,
     ) -> Result<(i64, Piece), ErrorCode> {
-        self.check_leader_request(request.current_leader_epoch)?;
+        self.check_leader_request(LeaderEpoch(request.current_leader_epoch))?;
         let id = LogPosition {
-            epoch: request.snapshot_id.epoch,
+            epoch: LeaderEpoch(request.snapshot_id.epoch),
             offset: request.snapshot_id.end_offset,
         };
         let size = self.log.snapshot_bytes(id).filter(|_| id != BOOTSTRAP_SNAPSHOT);

@@ -2,6 +2,8 @@
 //! leader no longer has the required records.
 
 use bytes::Bytes;
+use ottla_ids::{LeaderEpoch, NodeId};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::add_raft_voter_request;
 use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use ottla_wire::messages::fetch_response::PartitionData;
@@ -15,7 +17,7 @@ use ottla_wire::messages::{
 use ottla_wire::records::{BatchView, BatchViews};
 use ottla_wire::{ErrorCode, Uuid};
 
-use crate::event::{Destination, Effect, Fault, Millis};
+use crate::event::{Destination, Effect, Fault};
 use crate::log_index::LogPosition;
 use crate::messages::{PARTITION, TOPIC, TOPIC_ID, only};
 use crate::quorum::{Poll, Quorum};
@@ -59,13 +61,13 @@ impl Quorum {
         let next = self.fetch_from_best_node();
         let update_at = match &self.state {
             State::Follower(follower) if follower.update_at > self.now => follower.update_at,
-            _ => Millis::MAX,
+            _ => MonotonicMillis::MAX,
         };
         Poll::Until(next.min(fetch_until).min(update_at))
     }
 
     /// Discovers the leader by sending a fetch to a bootstrap server. Returns when to try again.
-    pub(crate) fn fetch_from_bootstrap_server(&mut self) -> Millis {
+    pub(crate) fn fetch_from_bootstrap_server(&mut self) -> MonotonicMillis {
         // A concurrent fetch could return the same records twice.
         if let Some(until) = self.peers.waits_until(self.now) {
             return until;
@@ -79,10 +81,10 @@ impl Quorum {
         let ready = later.chain(earlier).find(|to| self.peers.busy_until(to.id, now).is_none());
         if let Some(to) = ready.cloned() {
             self.try_send(to, Self::fetch_request);
-            return self.peers.waits_until(now).unwrap_or(Millis::MAX);
+            return self.peers.waits_until(now).unwrap_or(MonotonicMillis::MAX);
         }
         let next = servers.iter().filter_map(|to| self.peers.busy_until(to.id, now)).min();
-        next.unwrap_or(Millis::MAX)
+        next.unwrap_or(MonotonicMillis::MAX)
     }
 
     /// Returns the configured bootstrap servers and known voters, excluding this replica.
@@ -94,7 +96,7 @@ impl Quorum {
             .bootstrap_servers
             .iter()
             .zip(0..)
-            .map(|(address, index)| (FIRST_BOOTSTRAP_ID - index, address));
+            .map(|(address, index)| (NodeId(FIRST_BOOTSTRAP_ID - index), address));
         let voters = self
             .log
             .static_voters()
@@ -112,7 +114,7 @@ impl Quorum {
 
     /// Fetches from the leader. While it is unresponsive, tries a bootstrap server, which may know
     /// a newer leader.
-    fn fetch_from_best_node(&mut self) -> Millis {
+    fn fetch_from_best_node(&mut self) -> MonotonicMillis {
         let Some(to) = self.leader_destination() else { return self.fetch_from_bootstrap_server() };
         let leader = to.id;
         let now = self.now;
@@ -132,7 +134,7 @@ impl Quorum {
             }
             _ => quorum.fetch_request(),
         });
-        self.peers.waits_until(now).unwrap_or(Millis::MAX)
+        self.peers.waits_until(now).unwrap_or(MonotonicMillis::MAX)
     }
 
     fn leader_destination(&self) -> Option<Destination> {
@@ -145,9 +147,9 @@ impl Quorum {
         let end = self.end();
         let partition = FetchPartition {
             partition: PARTITION,
-            current_leader_epoch: self.epoch,
+            current_leader_epoch: self.epoch.0,
             fetch_offset: end.offset,
-            last_fetched_epoch: end.epoch,
+            last_fetched_epoch: end.epoch.0,
             replica_directory_id: self.config.replica.directory_id,
             high_watermark: self.high_watermark.unwrap_or(-1),
             ..FetchPartition::default()
@@ -159,7 +161,7 @@ impl Quorum {
             ..FetchTopic::default()
         };
         let replica_state =
-            ReplicaState { replica_id: self.config.replica.id, ..ReplicaState::default() };
+            ReplicaState { replica_id: self.config.replica.id.0, ..ReplicaState::default() };
         let request = FetchRequest {
             cluster_id: Some(self.config.cluster_id.clone()),
             replica_state,
@@ -174,12 +176,12 @@ impl Quorum {
     fn fetch_snapshot_request(&self, download: &SnapshotDownload) -> FetchSnapshotRequest {
         let snapshot_id = SnapshotId {
             end_offset: download.id.offset,
-            epoch: download.id.epoch,
+            epoch: download.id.epoch.0,
             ..SnapshotId::default()
         };
         let partition = PartitionSnapshot {
             partition: PARTITION,
-            current_leader_epoch: self.epoch,
+            current_leader_epoch: self.epoch.0,
             snapshot_id,
             position: download.position,
             replica_directory_id: self.config.replica.directory_id,
@@ -192,7 +194,7 @@ impl Quorum {
         };
         FetchSnapshotRequest {
             cluster_id: Some(self.config.cluster_id.clone()),
-            replica_id: self.config.replica.id,
+            replica_id: self.config.replica.id.0,
             max_bytes: self.config.timeouts.fetch_snapshot_bytes_max,
             topics: vec![topic],
             ..FetchSnapshotRequest::default()
@@ -207,8 +209,8 @@ impl Quorum {
         let current = &partition.current_leader;
         let outcome = self.outcome(
             partition.error_code,
-            current.leader_id,
-            current.leader_epoch,
+            NodeId(current.leader_id),
+            LeaderEpoch(current.leader_epoch),
             &response.node_endpoints,
         );
         if let Some(is_success) = self.settle(outcome) {
@@ -216,14 +218,14 @@ impl Quorum {
         }
         let State::Follower(follower) = &mut self.state else { return true };
         let snapshot = LogPosition {
-            epoch: partition.snapshot_id.epoch,
+            epoch: LeaderEpoch(partition.snapshot_id.epoch),
             offset: partition.snapshot_id.end_offset,
         };
         let is_success = if partition.diverging_epoch.epoch >= 0 {
             let epoch = partition.diverging_epoch.epoch;
             let offset = partition.diverging_epoch.end_offset;
-            self.truncate(LogPosition { epoch, offset })
-        } else if snapshot.epoch >= 0 && snapshot.offset >= 0 {
+            self.truncate(LogPosition { epoch: LeaderEpoch(epoch), offset })
+        } else if snapshot.epoch.is_valid() && snapshot.offset >= 0 {
             follower.download = Some(SnapshotDownload::new(snapshot));
             true
         } else {
@@ -238,7 +240,7 @@ impl Quorum {
     fn truncate(&mut self, diverging: LogPosition) -> bool {
         let offset = self.log.truncation_offset(diverging);
         if let Some(high_watermark) = self.high_watermark.filter(|committed| offset < *committed) {
-            let leader = self.leader_id().unwrap_or(-1);
+            let leader = self.leader_id().unwrap_or(NodeId::NONE);
             let epoch = self.epoch;
             self.fail(Fault::CommittedRecordsLost { leader, epoch, offset, high_watermark });
             return false;
@@ -261,8 +263,8 @@ impl Quorum {
         for batch in BatchViews::new(&records) {
             let Ok(batch) = batch else { break };
             let epoch = batch.header().partition_leader_epoch;
-            let follows =
-                (self.end().epoch..=self.epoch).contains(&epoch) && batch.check_crc().is_ok();
+            let follows = (self.end().epoch..=self.epoch).contains(&LeaderEpoch(epoch))
+                && batch.check_crc().is_ok();
             if !follows || self.log.append(&batch).is_err() {
                 break;
             }
@@ -298,14 +300,18 @@ impl Quorum {
         let current = &partition.current_leader;
         let is_gone = partition.error_code == ErrorCode::SnapshotNotFound.code();
         let error = if is_gone { 0 } else { partition.error_code };
-        let outcome =
-            self.outcome(error, current.leader_id, current.leader_epoch, &response.node_endpoints);
+        let outcome = self.outcome(
+            error,
+            NodeId(current.leader_id),
+            LeaderEpoch(current.leader_epoch),
+            &response.node_endpoints,
+        );
         if let Some(is_success) = self.settle(outcome) {
             return is_success;
         }
         let State::Follower(follower) = &mut self.state else { return true };
         let id = LogPosition {
-            epoch: partition.snapshot_id.epoch,
+            epoch: LeaderEpoch(partition.snapshot_id.epoch),
             offset: partition.snapshot_id.end_offset,
         };
         let download = follower.download.take();
@@ -381,8 +387,8 @@ impl Quorum {
     fn update_voter_request(&self) -> UpdateRaftVoterRequest {
         UpdateRaftVoterRequest {
             cluster_id: Some(self.config.cluster_id.clone()),
-            current_leader_epoch: self.epoch,
-            voter_id: self.config.replica.id,
+            current_leader_epoch: self.epoch.0,
+            voter_id: self.config.replica.id.0,
             voter_directory_id: self.config.replica.directory_id,
             listeners: endpoints_into!(self.config.endpoints, update_raft_voter_request::Listener),
             k_raft_version_feature: KRaftVersionFeature {
@@ -398,7 +404,7 @@ impl Quorum {
         AddRaftVoterRequest {
             cluster_id: Some(self.config.cluster_id.clone()),
             timeout_ms: i32::try_from(self.config.timeouts.request_ms).unwrap_or(i32::MAX),
-            voter_id: self.config.replica.id,
+            voter_id: self.config.replica.id.0,
             voter_directory_id: self.config.replica.directory_id,
             listeners: endpoints_into!(self.config.endpoints, add_raft_voter_request::Listener),
             // This replica can't fetch, and so can't help to commit, while it waits for the response.
@@ -410,7 +416,7 @@ impl Quorum {
     fn remove_voter_request(&self, directory_id: Uuid) -> RemoveRaftVoterRequest {
         RemoveRaftVoterRequest {
             cluster_id: Some(self.config.cluster_id.clone()),
-            voter_id: self.config.replica.id,
+            voter_id: self.config.replica.id.0,
             voter_directory_id: directory_id,
             ..RemoveRaftVoterRequest::default()
         }
@@ -423,7 +429,12 @@ impl Quorum {
         // Before the upgrade an older leader has no use for the addresses.
         let is_refused = response.error_code != ErrorCode::UnsupportedVersion.code();
         let error = if is_refused { response.error_code } else { 0 };
-        let outcome = self.outcome(error, current.leader_id, current.leader_epoch, &endpoints);
+        let outcome = self.outcome(
+            error,
+            NodeId(current.leader_id),
+            LeaderEpoch(current.leader_epoch),
+            &endpoints,
+        );
         if let Some(is_success) = self.settle(outcome) {
             return is_success;
         }

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use ottla_ids::NodeId;
+use ottla_time::MonotonicMillis;
 
-use crate::event::{Millis, Token};
+use crate::event::Token;
 use crate::log_index::LogPosition;
 use crate::replica::ReplicaKey;
 use crate::voter_changes::VoterChange;
@@ -26,15 +28,15 @@ pub(crate) struct Leader {
     /// has a record from this epoch.
     pub epoch_start: i64,
     pub high_watermark: Option<i64>,
-    voters: BTreeMap<i32, Progress>,
+    voters: BTreeMap<NodeId, Progress>,
     observers: BTreeMap<ReplicaKey, Progress>,
     /// Voters that have fetched since the last successful quorum check.
-    fetched: BTreeSet<i32>,
+    fetched: BTreeSet<NodeId>,
     /// The leader resigns at this time unless a majority has fetched by then.
-    pub quorum_until: Millis,
+    pub quorum_until: MonotonicMillis,
     quorum_timeout_ms: i64,
     /// When to next check for voters that are not fetching.
-    pub announce_at: Millis,
+    pub announce_at: MonotonicMillis,
     pub unappended: Unappended,
     pub parked: Vec<ParkedFetch>,
     pub voter_change: Option<VoterChange>,
@@ -49,8 +51,8 @@ pub(crate) struct Leader {
 pub(crate) struct Progress {
     pub key: ReplicaKey,
     pub end: Option<i64>,
-    pub fetched_at: Option<Millis>,
-    pub caught_up_at: Option<Millis>,
+    pub fetched_at: Option<MonotonicMillis>,
+    pub caught_up_at: Option<MonotonicMillis>,
     /// End of the leader's log at the last fetch.
     leader_end: i64,
 }
@@ -62,7 +64,7 @@ pub(crate) struct Unappended {
     pub bytes: usize,
     /// The offset after the last buffered batch.
     pub end: Option<i64>,
-    pub append_at: Millis,
+    pub append_at: MonotonicMillis,
 }
 
 /// A fetch that waits for records or for a higher high watermark.
@@ -73,7 +75,7 @@ pub(crate) struct ParkedFetch {
     pub listener: String,
     pub position: LogPosition,
     pub bytes_max: i32,
-    pub until: Millis,
+    pub until: MonotonicMillis,
 }
 
 impl Progress {
@@ -88,7 +90,7 @@ impl Leader {
         epoch_start: i64,
         voters: &VoterSet,
         fetch_timeout_ms: i64,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Self {
         let progress = |key: ReplicaKey| (key.id, Progress::new(key));
         // Longer than the fetch timeout, within which followers detect a dead leader.
@@ -112,7 +114,7 @@ impl Leader {
     }
 
     /// Applies the log's voter set. A removed voter becomes an observer.
-    pub fn set_voters(&mut self, voters: &VoterSet, now: Millis) {
+    pub fn set_voters(&mut self, voters: &VoterSet, now: MonotonicMillis) {
         let mut old = std::mem::take(&mut self.voters);
         for voter in voters.iter() {
             let known = match old.remove(&voter.key.id) {
@@ -132,7 +134,7 @@ impl Leader {
     }
 
     /// Records a fetch, which means that the replica has synced everything before `offset`.
-    pub fn fetched(&mut self, key: ReplicaKey, offset: i64, leader_end: i64, now: Millis) {
+    pub fn fetched(&mut self, key: ReplicaKey, offset: i64, leader_end: i64, now: MonotonicMillis) {
         let progress = self.progress_mut(key);
         if offset >= leader_end {
             progress.caught_up_at = Some(now);
@@ -146,7 +148,7 @@ impl Leader {
     }
 
     /// Records that a replica is still following this leader.
-    pub fn heard_from(&mut self, key: ReplicaKey, now: Millis) {
+    pub fn heard_from(&mut self, key: ReplicaKey, now: MonotonicMillis) {
         if self.is_voter(key) {
             self.fetched.insert(key.id);
         }
@@ -199,18 +201,18 @@ impl Leader {
     }
 
     /// Returns the other voters that have not fetched for `silence_ms`.
-    pub fn silent_voters(&self, silence_ms: i64, now: Millis) -> Vec<ReplicaKey> {
+    pub fn silent_voters(&self, silence_ms: i64, now: MonotonicMillis) -> Vec<ReplicaKey> {
         let others = self.voters.values().filter(|voter| !voter.key.matches(self.own_key));
-        let silent =
-            others.filter(|voter| voter.fetched_at.is_none_or(|at| now - at >= silence_ms));
+        let silent = others
+            .filter(|voter| voter.fetched_at.is_none_or(|at| now.millis_since(at) >= silence_ms));
         silent.map(|voter| voter.key).collect()
     }
 
     /// Returns true if an observer can become a voter without delaying commits.
-    pub fn is_caught_up(&self, key: ReplicaKey, now: Millis) -> bool {
+    pub fn is_caught_up(&self, key: ReplicaKey, now: MonotonicMillis) -> bool {
         self.observers.get(&key).is_some_and(|observer| {
             observer.caught_up_at.is_some()
-                && observer.fetched_at.is_some_and(|at| now - at < CAUGHT_UP_MS)
+                && observer.fetched_at.is_some_and(|at| now.millis_since(at) < CAUGHT_UP_MS)
         })
     }
 
@@ -220,10 +222,11 @@ impl Leader {
     }
 
     /// Returns the observers that have fetched recently, and forgets the rest.
-    pub fn observers(&mut self, now: Millis) -> impl Iterator<Item = &Progress> {
+    pub fn observers(&mut self, now: MonotonicMillis) -> impl Iterator<Item = &Progress> {
         let own_key = self.own_key;
         self.observers.retain(|key, observer| {
-            *key == own_key || observer.fetched_at.is_some_and(|at| now - at < OBSERVER_SESSION_MS)
+            *key == own_key
+                || observer.fetched_at.is_some_and(|at| now.millis_since(at) < OBSERVER_SESSION_MS)
         });
         self.observers.values()
     }
@@ -247,7 +250,7 @@ mod tests {
     use super::*;
 
     fn key(id: i32) -> ReplicaKey {
-        ReplicaKey { id, directory_id: Uuid::from_bytes([id as u8; 16]) }
+        ReplicaKey { id: NodeId(id), directory_id: Uuid::from_bytes([id as u8; 16]) }
     }
 
     fn voters(ids: &[i32]) -> VoterSet {
@@ -260,47 +263,55 @@ mod tests {
 
     #[test]
     fn records_of_earlier_epochs_wait_for_one_of_this_epoch() {
-        let mut leader = Leader::new(key(1), 10, &voters(&[1, 2, 3]), 2000, 0);
+        let mut leader = Leader::new(key(1), 10, &voters(&[1, 2, 3]), 2000, MonotonicMillis::ZERO);
         assert_eq!(leader.synced(11), None);
-        leader.fetched(key(2), 10, 11, 0);
+        leader.fetched(key(2), 10, 11, MonotonicMillis::ZERO);
         assert_eq!(leader.raise_high_watermark(), None, "a majority has 10, of the last epoch");
-        leader.fetched(key(2), 11, 11, 0);
+        leader.fetched(key(2), 11, 11, MonotonicMillis::ZERO);
         assert_eq!(leader.raise_high_watermark(), Some(11));
-        leader.fetched(key(2), 5, 11, 0);
+        leader.fetched(key(2), 5, 11, MonotonicMillis::ZERO);
         assert_eq!((leader.raise_high_watermark(), leader.high_watermark), (None, Some(11)));
     }
 
     #[test]
     fn removed_leader_does_not_count_itself() {
-        let mut leader = Leader::new(key(1), 0, &voters(&[1, 2, 3]), 2000, 0);
-        leader.set_voters(&voters(&[2, 3]), 0);
+        let mut leader = Leader::new(key(1), 0, &voters(&[1, 2, 3]), 2000, MonotonicMillis::ZERO);
+        leader.set_voters(&voters(&[2, 3]), MonotonicMillis::ZERO);
         assert_eq!(leader.synced(5), None);
-        leader.fetched(key(2), 5, 5, 0);
+        leader.fetched(key(2), 5, 5, MonotonicMillis::ZERO);
         assert_eq!(leader.raise_high_watermark(), None, "one of two");
-        leader.fetched(key(3), 4, 5, 0);
+        leader.fetched(key(3), 4, 5, MonotonicMillis::ZERO);
         assert_eq!(leader.raise_high_watermark(), Some(4));
     }
 
     #[test]
     fn replica_with_another_directory_is_an_observer() {
-        let mut leader = Leader::new(key(1), 0, &voters(&[1, 2]), 2000, 0);
+        let mut leader = Leader::new(key(1), 0, &voters(&[1, 2]), 2000, MonotonicMillis::ZERO);
         leader.synced(5);
-        let replaced = ReplicaKey { id: 2, directory_id: Uuid::ONE };
-        leader.fetched(replaced, 5, 5, 0);
+        let replaced = ReplicaKey { id: NodeId(2), directory_id: Uuid::ONE };
+        leader.fetched(replaced, 5, 5, MonotonicMillis::ZERO);
         assert_eq!(leader.raise_high_watermark(), None);
-        assert!(leader.is_caught_up(replaced, 0) && !leader.is_caught_up(key(2), 0));
-        assert_eq!(leader.observers(0).count(), 1);
-        assert_eq!(leader.observers(OBSERVER_SESSION_MS).count(), 0);
+        assert!(
+            leader.is_caught_up(replaced, MonotonicMillis::ZERO)
+                && !leader.is_caught_up(key(2), MonotonicMillis::ZERO)
+        );
+        assert_eq!(leader.observers(MonotonicMillis::ZERO).count(), 1);
+        assert_eq!(leader.observers(MonotonicMillis(OBSERVER_SESSION_MS)).count(), 0);
     }
 
     #[test]
     fn majority_that_fetches_keeps_the_leader() {
-        let mut leader = Leader::new(key(1), 0, &voters(&[1, 2, 3, 4, 5]), 2000, 0);
-        leader.heard_from(key(2), 1000);
-        leader.heard_from(key(2), 1001);
-        assert_eq!(leader.quorum_until, 3000, "two of five");
-        leader.heard_from(key(4), 1500);
-        assert_eq!(leader.quorum_until, 4500);
-        assert_eq!(leader.silent_voters(1000, 1500).len(), 4, "signs of life are no fetches");
+        let mut leader =
+            Leader::new(key(1), 0, &voters(&[1, 2, 3, 4, 5]), 2000, MonotonicMillis::ZERO);
+        leader.heard_from(key(2), MonotonicMillis(1000));
+        leader.heard_from(key(2), MonotonicMillis(1001));
+        assert_eq!(leader.quorum_until, MonotonicMillis(3000), "two of five");
+        leader.heard_from(key(4), MonotonicMillis(1500));
+        assert_eq!(leader.quorum_until, MonotonicMillis(4500));
+        assert_eq!(
+            leader.silent_voters(1000, MonotonicMillis(1500)).len(),
+            4,
+            "signs of life are no fetches"
+        );
     }
 }

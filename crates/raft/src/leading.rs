@@ -6,13 +6,15 @@
 //! the same epoch again.
 
 use bytes::Bytes;
+use ottla_ids::{LeaderEpoch, NodeId};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::codec::Message;
 use ottla_wire::messages::leader_change_message::Voter as ChangeVoter;
 use ottla_wire::messages::{KRaftVersionRecord, LeaderChangeMessage};
 use ottla_wire::records::{BatchOptions, BatchViews, ControlType, control_batch};
 
-use crate::event::{Effect, Millis};
+use crate::event::Effect;
 use crate::leader::Leader;
 use crate::quorum::{AppendPosition, Poll, Quorum};
 use crate::state::State;
@@ -27,11 +29,11 @@ const BOOTSTRAP_OFFSET: i64 = -1;
 impl Quorum {
     /// Appends the first records of an epoch. Committing them also commits the records from earlier
     /// epochs.
-    pub(crate) fn begin_epoch(&mut self, granting: &[i32]) {
+    pub(crate) fn begin_epoch(&mut self, granting: &[NodeId]) {
         let voters = self.log.voters();
-        let named = |id| ChangeVoter { voter_id: id, ..ChangeVoter::default() };
+        let named = |id: NodeId| ChangeVoter { voter_id: id.0, ..ChangeVoter::default() };
         let change = LeaderChangeMessage {
-            leader_id: self.config.replica.id,
+            leader_id: self.config.replica.id.0,
             voters: voters.iter().map(|voter| named(voter.key.id)).collect(),
             granting_voters: granting.iter().copied().map(named).collect(),
             ..LeaderChangeMessage::default()
@@ -61,12 +63,12 @@ impl Quorum {
         self.append_waiting();
         let options = BatchOptions {
             base_offset: self.log.end(),
-            partition_leader_epoch: self.epoch,
+            partition_leader_epoch: self.epoch.0,
             ..BatchOptions::default()
         };
         let records: Vec<(ControlType, &[u8])> =
             records.iter().map(|(kind, value)| (*kind, value.as_ref())).collect();
-        let batch = control_batch(options, self.now.max(0), &records)
+        let batch = control_batch(options, self.now.0.max(0), &records)
             .expect("a few control records fit into a batch");
         self.append_all(&[batch.freeze()]);
         self.log.end() - 1
@@ -79,7 +81,7 @@ impl Quorum {
         let mut end = offset;
         for batch in BatchViews::new(&batches) {
             let header = *batch.expect("the controller builds whole batches").header();
-            assert_eq!((header.partition_leader_epoch, header.base_offset), (epoch, end));
+            assert_eq!((header.partition_leader_epoch, header.base_offset), (epoch.0, end));
             end = header.next_offset();
         }
         let append_at = self.now + self.config.timeouts.append_linger_ms;
@@ -94,7 +96,7 @@ impl Quorum {
     }
 
     /// Resigns if the epoch is the current one.
-    pub(crate) fn resign(&mut self, epoch: i32) {
+    pub(crate) fn resign(&mut self, epoch: LeaderEpoch) {
         if let State::Leader(leader) = &mut self.state {
             leader.is_resigning |= epoch == self.epoch;
         }
@@ -137,7 +139,7 @@ impl Quorum {
             next = next.min(leader.unappended.append_at);
         }
         let parked = leader.parked.iter().map(|fetch| fetch.until).min();
-        Poll::Until(next.min(parked.unwrap_or(Millis::MAX)))
+        Poll::Until(next.min(parked.unwrap_or(MonotonicMillis::MAX)))
     }
 
     /// Advances the high watermark after a fetch, if a majority has made progress.

@@ -37,7 +37,7 @@
 //!   startup.
 //! - `Stopped` completes a shutdown. It may never arrive if no successor is elected, so the driver
 //!   waits a few seconds at most.
-//! - Time is monotonic, in [`Millis`]. The driver delivers `Tick` at [`Quorum::next_deadline`].
+//! - Time is monotonic, in milliseconds. The driver delivers `Tick` at [`Quorum::next_deadline`].
 //!
 //! At startup, the driver describes its log by calling [`LogIndex::recovered`] with the epochs,
 //! [`LogIndex::load_snapshot`] for the latest snapshot, [`LogIndex::append`] for each later batch,
@@ -82,7 +82,7 @@ mod voter_set;
 
 pub use config::{QuorumConfig, Timeouts};
 pub use event::{
-    Destination, Effect, Event, Fault, Inbound, Leadership, Millis, Piece, SendFailure, Token,
+    Destination, Effect, Event, Fault, Inbound, Leadership, Piece, SendFailure, Token,
 };
 pub use log_index::{IndexError, LogIndex, LogPosition};
 pub use quorum::{AppendPosition, Quorum, Role, SERVED_APIS};

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::LeaderEpoch;
 use ottla_wire::codec::Message;
 use ottla_wire::messages::{KRaftVersionRecord, VotersRecord};
 use ottla_wire::records::{BatchError, BatchView, ControlType};
@@ -20,12 +21,12 @@ const CONTROL_BATCH_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// A greater position means a more up-to-date log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogPosition {
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
     pub offset: i64,
 }
 
 /// Snapshot with the bootstrap records that `format` writes. It is not sent to other replicas.
-pub(crate) const BOOTSTRAP_SNAPSHOT: LogPosition = LogPosition { epoch: 0, offset: 0 };
+pub(crate) const BOOTSTRAP_SNAPSHOT: LogPosition = LogPosition { epoch: LeaderEpoch(0), offset: 0 };
 
 /// Why a batch cannot be appended to the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -137,8 +138,8 @@ impl LogIndex {
             }
         }
         let epoch = header.partition_leader_epoch;
-        if self.epochs.last().is_none_or(|last| last.epoch < epoch) {
-            self.epochs.push(LogPosition { epoch, offset: header.base_offset });
+        if self.epochs.last().is_none_or(|last| last.epoch < LeaderEpoch(epoch)) {
+            self.epochs.push(LogPosition { epoch: LeaderEpoch(epoch), offset: header.base_offset });
         }
         self.end = header.next_offset();
         Ok(())
@@ -195,7 +196,7 @@ impl LogIndex {
     /// Returns the log end offset and the epoch of the last record.
     pub fn last_position(&self) -> LogPosition {
         let snapshot = || self.snapshots.keys().rfind(|snapshot| snapshot.offset == self.end);
-        let epoch = self.epochs.last().or_else(snapshot).map_or(0, |last| last.epoch);
+        let epoch = self.epochs.last().or_else(snapshot).map_or(LeaderEpoch(0), |last| last.epoch);
         LogPosition { epoch, offset: self.end }
     }
 
@@ -270,7 +271,7 @@ impl LogIndex {
 
     /// Returns the offset to truncate to when the leader reports divergence at `diverging`.
     pub(crate) fn truncation_offset(&self, diverging: LogPosition) -> i64 {
-        if diverging.epoch == 0 {
+        if diverging.epoch == LeaderEpoch(0) {
             return diverging.offset.min(self.end);
         }
         let known = self.end_of(diverging.epoch);
@@ -282,7 +283,7 @@ impl LogIndex {
     }
 
     /// Returns the end position of the largest epoch that is at most `epoch`.
-    fn end_of(&self, epoch: i32) -> LogPosition {
+    fn end_of(&self, epoch: LeaderEpoch) -> LogPosition {
         let last = self.last_position();
         let next = self.epochs.partition_point(|known| known.epoch <= epoch);
         let Some(later) = self.epochs.get(next) else { return last };
@@ -375,7 +376,7 @@ mod tests {
     use super::*;
 
     fn at(epoch: i32, offset: i64) -> LogPosition {
-        LogPosition { epoch, offset }
+        LogPosition { epoch: LeaderEpoch(epoch), offset }
     }
 
     /// Builds a log with the given number of single-record batches in each epoch.

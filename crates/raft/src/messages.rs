@@ -1,5 +1,6 @@
 //! Identifiers of the metadata partition, and checks shared by all Raft messages.
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_wire::messages::{
     begin_quorum_epoch_response, end_quorum_epoch_response, fetch_response,
     fetch_snapshot_response, vote_response,
@@ -24,29 +25,29 @@ pub(crate) fn only<T>(items: &[T]) -> Option<&T> {
 /// Error, epoch and leader of a response.
 pub(crate) struct Outcome {
     pub error: i16,
-    pub epoch: i32,
-    pub leader: Option<i32>,
+    pub epoch: LeaderEpoch,
+    pub leader: Option<NodeId>,
     pub endpoints: Endpoints,
 }
 
 /// The leader information that this replica includes in a response.
 pub(crate) struct LeaderInfo {
-    pub id: i32,
-    pub epoch: i32,
+    pub id: NodeId,
+    pub epoch: LeaderEpoch,
     pub address: Option<Address>,
 }
 
 /// The leader endpoint in a response.
 pub(crate) trait NodeEndpoint {
-    fn node_id(&self) -> i32;
+    fn node_id(&self) -> NodeId;
     fn address(&self) -> Address;
 }
 
 macro_rules! node_endpoint {
     ($($module:ident),*) => {$(
         impl NodeEndpoint for $module::NodeEndpoint {
-            fn node_id(&self) -> i32 {
-                self.node_id
+            fn node_id(&self) -> NodeId {
+                NodeId(self.node_id)
             }
 
             fn address(&self) -> Address {
@@ -70,11 +71,11 @@ impl Quorum {
     pub(crate) fn outcome<E: NodeEndpoint>(
         &self,
         error: i16,
-        leader: i32,
-        epoch: i32,
+        leader: NodeId,
+        epoch: LeaderEpoch,
         endpoints: &[E],
     ) -> Outcome {
-        let leader = (leader >= 0).then_some(leader);
+        let leader = (leader.is_valid()).then_some(leader);
         let named = endpoints.iter().find(|endpoint| Some(endpoint.node_id()) == leader);
         let endpoints = match (named, leader) {
             (Some(endpoint), _) => Endpoints::one(&self.config.listener, endpoint.address()),
@@ -109,7 +110,7 @@ impl Quorum {
         let of_voter = || self.log.voters().endpoints(leader?).get(listener).cloned();
         let address = address.or_else(of_voter);
         let is_own = leader == Some(self.config.replica.id);
-        let id = leader.filter(|_| is_own || address.is_some()).unwrap_or(-1);
+        let id = leader.filter(|_| is_own || address.is_some()).unwrap_or(NodeId::NONE);
         LeaderInfo { id, epoch: self.epoch, address }
     }
 
@@ -118,7 +119,7 @@ impl Quorum {
     }
 
     /// Rejects a request unless this replica is the leader of the request's epoch.
-    pub(crate) fn check_leader_request(&self, epoch: i32) -> Result<(), ErrorCode> {
+    pub(crate) fn check_leader_request(&self, epoch: LeaderEpoch) -> Result<(), ErrorCode> {
         match epoch.cmp(&self.epoch) {
             std::cmp::Ordering::Less => Err(ErrorCode::FencedLeaderEpoch),
             std::cmp::Ordering::Greater => Err(ErrorCode::UnknownLeaderEpoch),
@@ -129,8 +130,12 @@ impl Quorum {
     }
 
     /// Rejects a request from a candidate or leader of an earlier epoch.
-    pub(crate) fn check_election_request(&self, sender: i32, epoch: i32) -> Result<(), ErrorCode> {
-        match (epoch < self.epoch, sender < 0) {
+    pub(crate) fn check_election_request(
+        &self,
+        sender: NodeId,
+        epoch: LeaderEpoch,
+    ) -> Result<(), ErrorCode> {
+        match (epoch < self.epoch, !sender.is_valid()) {
             (true, _) => Err(ErrorCode::FencedLeaderEpoch),
             (false, true) => Err(ErrorCode::InvalidRequest),
             (false, false) => Ok(()),

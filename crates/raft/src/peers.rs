@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::NodeId;
+use ottla_time::MonotonicMillis;
 use ottla_wire::ApiKey;
-
-use crate::event::Millis;
 
 /// The nodes with an in-flight or recently failed request. All other nodes are ready.
 #[derive(Clone, Debug)]
 pub(crate) struct Peers {
-    peers: BTreeMap<i32, Peer>,
+    peers: BTreeMap<NodeId, Peer>,
     request_timeout_ms: i64,
     retry_backoff_ms: i64,
     last_correlation: u64,
@@ -17,12 +17,12 @@ pub(crate) struct Peers {
 
 #[derive(Clone, Copy, Debug)]
 enum Peer {
-    Waiting { correlation: u64, api: ApiKey, until: Millis },
-    BackingOff { until: Millis },
+    Waiting { correlation: u64, api: ApiKey, until: MonotonicMillis },
+    BackingOff { until: MonotonicMillis },
 }
 
 impl Peer {
-    fn until(self) -> Millis {
+    fn until(self) -> MonotonicMillis {
         match self {
             Self::Waiting { until, .. } | Self::BackingOff { until } => until,
         }
@@ -35,28 +35,28 @@ impl Peers {
     }
 
     /// Returns when the next request may be sent to a node, or `None` if the node is ready.
-    pub fn busy_until(&self, id: i32, now: Millis) -> Option<Millis> {
+    pub fn busy_until(&self, id: NodeId, now: MonotonicMillis) -> Option<MonotonicMillis> {
         self.peers.get(&id).map(|peer| peer.until()).filter(|until| *until > now)
     }
 
     /// Returns true if the request to the node has timed out.
-    pub fn is_timed_out(&self, id: i32, now: Millis) -> bool {
+    pub fn is_timed_out(&self, id: NodeId, now: MonotonicMillis) -> bool {
         matches!(self.peers.get(&id), Some(Peer::Waiting { until, .. }) if *until <= now)
     }
 
     /// Returns true while backing off after a failed request to the node.
-    pub fn is_backing_off(&self, id: i32, now: Millis) -> bool {
+    pub fn is_backing_off(&self, id: NodeId, now: MonotonicMillis) -> bool {
         matches!(self.peers.get(&id), Some(Peer::BackingOff { until }) if *until > now)
     }
 
     /// Returns the earliest timeout among the in-flight requests.
-    pub fn waits_until(&self, now: Millis) -> Option<Millis> {
+    pub fn waits_until(&self, now: MonotonicMillis) -> Option<MonotonicMillis> {
         let waiting = self.peers.values().filter(|peer| matches!(peer, Peer::Waiting { .. }));
         waiting.map(|peer| peer.until()).filter(|until| *until > now).min()
     }
 
     /// Records a sent request and returns its correlation ID.
-    pub fn sent(&mut self, id: i32, api: ApiKey, now: Millis) -> u64 {
+    pub fn sent(&mut self, id: NodeId, api: ApiKey, now: MonotonicMillis) -> u64 {
         // Forget expired requests, so that a late response is not accepted alongside the response
         // to this request.
         self.peers.retain(|_, peer| peer.until() > now);
@@ -69,7 +69,7 @@ impl Peers {
 
     /// If the response is still expected, returns the request's node and API and marks the node as
     /// ready.
-    pub fn answered(&mut self, correlation: u64) -> Option<(i32, ApiKey)> {
+    pub fn answered(&mut self, correlation: u64) -> Option<(NodeId, ApiKey)> {
         let expected = self.peers.iter().find_map(|(id, peer)| match peer {
             Peer::Waiting { correlation: expected, api, .. } if *expected == correlation => {
                 Some((*id, *api))
@@ -80,11 +80,11 @@ impl Peers {
     }
 
     /// Starts a backoff after a failure.
-    pub fn back_off(&mut self, id: i32, now: Millis) {
+    pub fn back_off(&mut self, id: NodeId, now: MonotonicMillis) {
         self.peers.insert(id, Peer::BackingOff { until: now + self.retry_backoff_ms });
     }
 
-    pub fn forget(&mut self, id: i32) {
+    pub fn forget(&mut self, id: NodeId) {
         self.peers.remove(&id);
     }
 

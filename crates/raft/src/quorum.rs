@@ -3,11 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_ids::{LeaderEpoch, NodeId};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ApiKey;
 use ottla_wire::messages::{RequestBody, ResponseBody};
 
 use crate::config::QuorumConfig;
-use crate::event::{Destination, Effect, Event, Fault, Inbound, Leadership, Millis, SendFailure};
+use crate::event::{Destination, Effect, Event, Fault, Inbound, Leadership, SendFailure};
 use crate::jitter::Jitter;
 use crate::log_index::{LogIndex, LogPosition};
 use crate::peers::Peers;
@@ -40,23 +42,23 @@ const REFUSAL_MS: i64 = 3_000;
 pub struct Quorum {
     pub(crate) config: QuorumConfig,
     pub(crate) log: LogIndex,
-    pub(crate) epoch: i32,
+    pub(crate) epoch: LeaderEpoch,
     pub(crate) state: State,
     /// Offset before which all records are known to be committed.
     pub(crate) high_watermark: Option<i64>,
     pub(crate) peers: Peers,
     pub(crate) search: VoterSearch,
     pub(crate) jitter: Jitter,
-    pub(crate) now: Millis,
+    pub(crate) now: MonotonicMillis,
     pub(crate) effects: Vec<Effect>,
     written_state: String,
     leadership: Leadership,
-    wake_at: Millis,
+    wake_at: MonotonicMillis,
     run: Run,
     /// Voters whose hosts have refused connections during the shutdown.
-    gone: BTreeSet<i32>,
+    gone: BTreeSet<NodeId>,
     /// Time of the last refused connection, for each node that has not responded since.
-    pub(crate) refused_at: BTreeMap<i32, Millis>,
+    pub(crate) refused_at: BTreeMap<NodeId, MonotonicMillis>,
 }
 
 /// The shutdown state.
@@ -81,14 +83,14 @@ pub enum Role {
 /// Epoch and offset of the next batch that the active controller appends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AppendPosition {
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
     pub offset: i64,
 }
 
 /// The result of polling a state: poll again after a transition, or wait until the given time.
 pub(crate) enum Poll {
     Again,
-    Until(Millis),
+    Until(MonotonicMillis),
 }
 
 impl Quorum {
@@ -99,15 +101,16 @@ impl Quorum {
         log: LogIndex,
         election: Option<Election>,
         seed: u64,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> (Self, Vec<Effect>) {
         let timeouts = config.timeouts;
-        let state = State::Unattached { leader: None, voted: None, election_at: Millis::MAX };
+        let state =
+            State::Unattached { leader: None, voted: None, election_at: MonotonicMillis::MAX };
         let high_watermark = log.committed_end();
         let mut quorum = Self {
             config,
             log,
-            epoch: 0,
+            epoch: LeaderEpoch(0),
             state,
             high_watermark,
             peers: Peers::new(timeouts.request_ms, timeouts.retry_backoff_ms),
@@ -130,7 +133,7 @@ impl Quorum {
 
     /// Processes an event. The driver must execute the returned effects in order; see the crate
     /// documentation.
-    pub fn step(&mut self, event: Event, now: Millis) -> Vec<Effect> {
+    pub fn step(&mut self, event: Event, now: MonotonicMillis) -> Vec<Effect> {
         if self.run == Run::Stopped {
             return Vec::new();
         }
@@ -151,12 +154,12 @@ impl Quorum {
     }
 
     /// Returns when [`Event::Tick`] is due, unless another event arrives first.
-    pub fn next_deadline(&self) -> Millis {
-        if self.run == Run::Stopped { Millis::MAX } else { self.wake_at }
+    pub fn next_deadline(&self) -> MonotonicMillis {
+        if self.run == Run::Stopped { MonotonicMillis::MAX } else { self.wake_at }
     }
 
     /// Returns the current epoch.
-    pub fn epoch(&self) -> i32 {
+    pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
@@ -190,9 +193,9 @@ impl Quorum {
     /// Returns true while so many voters refuse connections that the rest cannot form a majority,
     /// so nothing can be committed.
     pub fn has_lost_majority(&self) -> bool {
-        let is_gone = |id: i32| {
+        let is_gone = |id: NodeId| {
             let refused_at = self.refused_at.get(&id);
-            refused_at.is_some_and(|at| self.now - at < REFUSAL_MS)
+            refused_at.is_some_and(|at| self.now.millis_since(*at) < REFUSAL_MS)
         };
         let voters = self.log.voters();
         let left = voters.iter().filter(|voter| !is_gone(voter.key.id)).count();
@@ -238,7 +241,7 @@ impl Quorum {
     }
 
     /// Returns the leader ID to report to other replicas. A resigned leader still reports itself.
-    pub(crate) fn leader_id(&self) -> Option<i32> {
+    pub(crate) fn leader_id(&self) -> Option<NodeId> {
         match &self.state {
             State::Leader(_) | State::Resigned { .. } => Some(self.config.replica.id),
             State::Follower(follower) => Some(follower.leader),
@@ -377,7 +380,7 @@ impl Quorum {
 
     fn on_failure(
         &mut self,
-        peer: i32,
+        peer: NodeId,
         api: ApiKey,
         failure: SendFailure,
         correlation: u64,

@@ -4,6 +4,7 @@
 //! Version 0 is used with `kraft.version` 0 and lists the voters. Version 1 instead includes the
 //! candidate's directory ID.
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_wire::Uuid;
 use serde_json::Value;
 
@@ -13,9 +14,9 @@ use crate::voter_set::VoterSet;
 /// The election state that survives a restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Election {
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
     /// Leader of the epoch, if it is known.
-    pub leader: Option<i32>,
+    pub leader: Option<NodeId>,
     /// Candidate that got this replica's vote in the epoch.
     pub voted: Option<ReplicaKey>,
 }
@@ -50,9 +51,9 @@ impl Election {
             }
             version => return Err(QuorumStateError::Version { version }),
         };
-        let known = |id: i32| (id >= 0).then_some(id);
+        let known = |id: i32| (id >= 0).then_some(NodeId(id));
         Ok(Self {
-            epoch: id("leaderEpoch")?,
+            epoch: LeaderEpoch(id("leaderEpoch")?),
             leader: known(id("leaderId")?),
             voted: known(id("votedId")?).map(|id| ReplicaKey { id, directory_id }),
         })
@@ -60,9 +61,9 @@ impl Election {
 
     /// Serializes the file's contents.
     pub fn write(&self, kraft_version: i16, voters: &VoterSet) -> String {
-        let leader = self.leader.unwrap_or(-1);
+        let leader = self.leader.unwrap_or(NodeId::NONE);
         let epoch = self.epoch;
-        let voted = self.voted.map_or(-1, |voted| voted.id);
+        let voted = self.voted.map_or(NodeId::NONE, |voted| voted.id);
         if kraft_version >= 1 {
             let directory = self.voted.map_or(Uuid::ZERO, |voted| voted.directory_id);
             return format!(
@@ -88,30 +89,30 @@ mod tests {
     fn files_of_kafka_are_read_and_written() {
         let voters = VoterSet::from_addresses(
             "CONTROLLER",
-            [1, 2].map(|id| (id, Address { host: "h".to_owned(), port: 1 })),
+            [1, 2].map(|id| (NodeId(id), Address { host: "h".to_owned(), port: 1 })),
         );
         let directory_id = Uuid::ONE;
         let cases = [
             (
                 1,
-                Election { epoch: 3, leader: Some(2), voted: None },
+                Election { epoch: LeaderEpoch(3), leader: Some(NodeId(2)), voted: None },
                 r#"{"leaderId":2,"leaderEpoch":3,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}"#,
             ),
             (
                 1,
                 Election {
-                    epoch: 4,
+                    epoch: LeaderEpoch(4),
                     leader: None,
-                    voted: Some(ReplicaKey { id: 1, directory_id }),
+                    voted: Some(ReplicaKey { id: NodeId(1), directory_id }),
                 },
                 r#"{"leaderId":-1,"leaderEpoch":4,"votedId":1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAQ","data_version":1}"#,
             ),
             (
                 0,
                 Election {
-                    epoch: 4,
+                    epoch: LeaderEpoch(4),
                     leader: None,
-                    voted: Some(ReplicaKey { id: 1, directory_id: Uuid::ZERO }),
+                    voted: Some(ReplicaKey { id: NodeId(1), directory_id: Uuid::ZERO }),
                 },
                 r#"{"clusterId":"","leaderId":-1,"leaderEpoch":4,"votedId":1,"appliedOffset":0,"currentVoters":[{"voterId":1},{"voterId":2}],"data_version":0}"#,
             ),

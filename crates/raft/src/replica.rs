@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use ottla_ids::NodeId;
 use ottla_wire::Uuid;
 
 /// Identifies a replica by node ID and metadata directory ID. A node whose disk was replaced is a
@@ -10,7 +11,7 @@ use ottla_wire::Uuid;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaKey {
     /// Node id.
-    pub id: i32,
+    pub id: NodeId,
     /// Directory id; zero if it is unknown, as with kraft.version 0.
     pub directory_id: Uuid,
 }

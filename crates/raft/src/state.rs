@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::BytesMut;
+use ottla_ids::NodeId;
+use ottla_time::MonotonicMillis;
 
-use crate::event::Millis;
 use crate::leader::Leader;
 use crate::log_index::LogPosition;
 use crate::replica::{Endpoints, ReplicaKey};
@@ -14,17 +15,21 @@ use crate::voter_set::VoterSet;
 #[derive(Clone, Debug)]
 pub(crate) enum State {
     /// Looks for the leader. A voter stands for election at `election_at`.
-    Unattached { leader: Option<i32>, voted: Option<ReplicaKey>, election_at: Millis },
+    Unattached { leader: Option<NodeId>, voted: Option<ReplicaKey>, election_at: MonotonicMillis },
     /// Requests pre-votes without starting a new epoch.
     Prospective(Prospective),
     /// Asks for votes.
-    Candidate { votes: Votes, ends_at: Millis },
+    Candidate { votes: Votes, ends_at: MonotonicMillis },
     /// Appends records.
     Leader(Box<Leader>),
     /// Replicates the leader's log.
     Follower(Follower),
     /// Was the leader of this epoch, and asks the voters to elect another one.
-    Resigned { successors: Vec<ReplicaKey>, unacknowledged: BTreeSet<i32>, ends_at: Millis },
+    Resigned {
+        successors: Vec<ReplicaKey>,
+        unacknowledged: BTreeSet<NodeId>,
+        ends_at: MonotonicMillis,
+    },
 }
 
 /// A voter that asks for pre-votes.
@@ -32,27 +37,27 @@ pub(crate) enum State {
 pub(crate) struct Prospective {
     /// The leader that this replica followed in this epoch, and follows again if the pre-vote
     /// fails.
-    pub leader: Option<i32>,
+    pub leader: Option<NodeId>,
     pub endpoints: Endpoints,
     pub voted: Option<ReplicaKey>,
     pub votes: Votes,
     /// When to ask the rejecting voters again. They may also have lost the leader by then.
-    pub retry_at: Millis,
-    pub ends_at: Millis,
+    pub retry_at: MonotonicMillis,
+    pub ends_at: MonotonicMillis,
 }
 
 /// A replica that knows its leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Follower {
-    pub leader: i32,
+    pub leader: NodeId,
     pub endpoints: Endpoints,
     pub voted: Option<ReplicaKey>,
     /// A voter stands for election if no fetch succeeds by this time.
-    pub fetch_until: Millis,
+    pub fetch_until: MonotonicMillis,
     /// A follower grants pre-votes until its first successful fetch.
     pub has_fetched: bool,
     /// When to next check this replica's entry in the voter set.
-    pub update_at: Millis,
+    pub update_at: MonotonicMillis,
     /// True once the leader has this voter's addresses and versions, with kraft.version 0.
     pub has_updated: bool,
     pub download: Option<SnapshotDownload>,
@@ -75,7 +80,7 @@ impl SnapshotDownload {
 
 /// The tally of an election or a pre-vote.
 #[derive(Clone, Debug)]
-pub(crate) struct Votes(BTreeMap<i32, (ReplicaKey, Option<bool>)>);
+pub(crate) struct Votes(BTreeMap<NodeId, (ReplicaKey, Option<bool>)>);
 
 impl Votes {
     /// Starts a tally for `voters`, counting this replica's own vote if it is a voter.
@@ -85,7 +90,7 @@ impl Votes {
     }
 
     /// Records a voter's response.
-    pub fn record(&mut self, id: i32, is_granted: bool) {
+    pub fn record(&mut self, id: NodeId, is_granted: bool) {
         if let Some((_, vote)) = self.0.get_mut(&id) {
             *vote = Some(is_granted);
         }
@@ -112,7 +117,7 @@ impl Votes {
     }
 
     /// Returns the IDs of the voters that granted their vote.
-    pub fn granting(&self) -> Vec<i32> {
+    pub fn granting(&self) -> Vec<NodeId> {
         let granting = self.0.iter().filter(|(_, (_, vote))| *vote == Some(true));
         granting.map(|(id, _)| *id).collect()
     }
@@ -132,10 +137,10 @@ mod tests {
     use crate::replica::Address;
 
     fn votes(voters: i32) -> Votes {
-        let address = |id| (id, Address { host: "h".to_owned(), port: 1 });
+        let address = |id| (NodeId(id), Address { host: "h".to_owned(), port: 1 });
         Votes::new(
             &VoterSet::from_addresses("C", (1..=voters).map(address)),
-            ReplicaKey { id: 1, directory_id: ottla_wire::Uuid::ONE },
+            ReplicaKey { id: NodeId(1), directory_id: ottla_wire::Uuid::ONE },
         )
     }
 
@@ -143,17 +148,17 @@ mod tests {
     fn majority_of_all_voters_decides() {
         assert!(votes(1).is_won());
         let mut four = votes(4);
-        four.record(2, true);
+        four.record(NodeId(2), true);
         assert!(!four.is_won() && !four.is_lost(), "two of four are no majority");
-        four.record(9, true);
+        four.record(NodeId(9), true);
         assert!(!four.is_won(), "a node that is no voter does not count");
         let mut lost = four.clone();
-        four.record(3, true);
+        four.record(NodeId(3), true);
         assert!(four.is_won());
-        assert_eq!((four.granting(), four.open().len()), (vec![1, 2, 3], 1));
-        lost.record(3, false);
+        assert_eq!((four.granting(), four.open().len()), (NodeId::from_wire(&[1, 2, 3]), 1));
+        lost.record(NodeId(3), false);
         assert!(!lost.is_lost());
-        lost.record(4, false);
+        lost.record(NodeId(4), false);
         assert!(lost.is_lost());
     }
 }

@@ -4,7 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::event::Millis;
+use ottla_ids::{LeaderEpoch, NodeId};
+use ottla_time::MonotonicMillis;
+
 use crate::leader::Leader;
 use crate::quorum::{Poll, Quorum};
 use crate::quorum_state::Election;
@@ -56,8 +58,8 @@ impl Quorum {
     /// known leader, since an epoch can have only one leader.
     pub(crate) fn learn_leader(
         &mut self,
-        epoch: i32,
-        leader: Option<i32>,
+        epoch: LeaderEpoch,
+        leader: Option<NodeId>,
         endpoints: Endpoints,
     ) -> bool {
         if epoch < self.epoch {
@@ -82,11 +84,13 @@ impl Quorum {
     }
 
     /// Looks for a leader, in a new epoch or after a lost election.
-    pub(crate) fn become_unattached(&mut self, epoch: i32, leader: Option<i32>) {
+    pub(crate) fn become_unattached(&mut self, epoch: LeaderEpoch, leader: Option<NodeId>) {
         let voted = self.vote_in(epoch);
         let election_at = match &self.state {
-            _ if !self.may_stand() => Millis::MAX,
-            State::Unattached { election_at, .. } if *election_at < Millis::MAX => *election_at,
+            _ if !self.may_stand() => MonotonicMillis::MAX,
+            State::Unattached { election_at, .. } if *election_at < MonotonicMillis::MAX => {
+                *election_at
+            }
             State::Candidate { ends_at, .. } | State::Resigned { ends_at, .. } => *ends_at,
             State::Prospective(prospective) if !prospective.votes.is_lost() => prospective.ends_at,
             _ => self.election_deadline(),
@@ -116,7 +120,7 @@ impl Quorum {
         let votes = Votes::new(self.log.voters(), self.config.replica);
         let is_won = votes.is_won();
         let ends_at = self.election_deadline();
-        self.enter(self.epoch + 1, State::Candidate { votes, ends_at });
+        self.enter(self.epoch.next(), State::Candidate { votes, ends_at });
         if is_won {
             self.become_leader();
         }
@@ -139,7 +143,12 @@ impl Quorum {
     }
 
     /// Starts replicating from a leader.
-    pub(crate) fn become_follower(&mut self, epoch: i32, leader: i32, endpoints: Endpoints) {
+    pub(crate) fn become_follower(
+        &mut self,
+        epoch: LeaderEpoch,
+        leader: NodeId,
+        endpoints: Endpoints,
+    ) {
         let voted = self.vote_in(epoch);
         let follower = self.follower(leader, endpoints, voted);
         self.enter(epoch, follower);
@@ -162,7 +171,7 @@ impl Quorum {
     pub(crate) fn poll_unattached(&mut self) -> Poll {
         let State::Unattached { election_at, .. } = self.state else { return Poll::Again };
         if self.is_shutting_down() {
-            return Poll::Until(Millis::MAX);
+            return Poll::Until(MonotonicMillis::MAX);
         }
         if self.may_stand() && election_at <= self.now {
             self.become_prospective();
@@ -187,7 +196,7 @@ impl Quorum {
             return Poll::Again;
         }
         let mut open = if votes.is_lost() { Vec::new() } else { votes.open() };
-        let mut retry_at = Millis::MAX;
+        let mut retry_at = MonotonicMillis::MAX;
         if let State::Prospective(prospective) = &mut self.state
             && !prospective.votes.is_lost()
         {
@@ -211,7 +220,7 @@ impl Quorum {
         let ends_at = *ends_at;
         if ends_at <= self.now && !self.is_shutting_down() {
             // Move to a new epoch, in which this replica is no longer the leader.
-            self.become_unattached(self.epoch + 1, None);
+            self.become_unattached(self.epoch.next(), None);
             return Poll::Again;
         }
         let next = self.announce_end(&unacknowledged);
@@ -230,12 +239,12 @@ impl Quorum {
     }
 
     /// Returns a randomized deadline for ending an election or starting the next.
-    pub(crate) fn election_deadline(&mut self) -> Millis {
+    pub(crate) fn election_deadline(&mut self) -> MonotonicMillis {
         let timeout_ms = self.config.timeouts.election_ms;
         self.now + timeout_ms + self.jitter.below(timeout_ms)
     }
 
-    fn enter(&mut self, epoch: i32, state: State) {
+    fn enter(&mut self, epoch: LeaderEpoch, state: State) {
         let old = std::mem::replace(&mut self.state, state);
         self.epoch = epoch;
         self.peers.forget_all();
@@ -245,7 +254,7 @@ impl Quorum {
         }
     }
 
-    fn follower(&self, leader: i32, endpoints: Endpoints, voted: Option<ReplicaKey>) -> State {
+    fn follower(&self, leader: NodeId, endpoints: Endpoints, voted: Option<ReplicaKey>) -> State {
         State::Follower(Follower {
             leader,
             endpoints,
@@ -258,13 +267,14 @@ impl Quorum {
         })
     }
 
-    fn unattached(&mut self, leader: Option<i32>, voted: Option<ReplicaKey>) -> State {
-        let election_at = if self.may_stand() { self.election_deadline() } else { Millis::MAX };
+    fn unattached(&mut self, leader: Option<NodeId>, voted: Option<ReplicaKey>) -> State {
+        let election_at =
+            if self.may_stand() { self.election_deadline() } else { MonotonicMillis::MAX };
         State::Unattached { leader, voted, election_at }
     }
 
     /// Returns the vote that this replica cast in `epoch`.
-    fn vote_in(&self, epoch: i32) -> Option<ReplicaKey> {
+    fn vote_in(&self, epoch: LeaderEpoch) -> Option<ReplicaKey> {
         let voted = match &self.state {
             State::Unattached { voted, .. } => *voted,
             State::Prospective(prospective) => prospective.voted,
@@ -276,7 +286,7 @@ impl Quorum {
         voted.filter(|_| epoch == self.epoch)
     }
 
-    fn other_voter_ids(&self) -> BTreeSet<i32> {
+    fn other_voter_ids(&self) -> BTreeSet<NodeId> {
         let voters = self.log.voters().iter().map(|voter| voter.key);
         voters.filter(|key| !key.matches(self.config.replica)).map(|key| key.id).collect()
     }

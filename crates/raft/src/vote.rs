@@ -3,12 +3,13 @@
 //! Version 1 adds directory IDs. Version 2 adds pre-votes, which do not bump the epoch, so a
 //! partitioned replica does not depose the leader when it reconnects.
 
+use ottla_ids::{LeaderEpoch, NodeId};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::vote_request::{PartitionData, TopicData};
 use ottla_wire::messages::vote_response::{self, NodeEndpoint};
 use ottla_wire::messages::{VoteRequest, VoteResponse};
 
-use crate::event::Millis;
 use crate::log_index::LogPosition;
 use crate::messages::{PARTITION, TOPIC, only};
 use crate::quorum::Quorum;
@@ -20,8 +21,12 @@ const ENDPOINTS_FROM: i16 = 1;
 
 impl Quorum {
     /// Sends a request to each of these voters. Returns when to try again.
-    pub(crate) fn ask_for_votes(&mut self, voters: &[ReplicaKey], is_pre_vote: bool) -> Millis {
-        let mut next = Millis::MAX;
+    pub(crate) fn ask_for_votes(
+        &mut self,
+        voters: &[ReplicaKey],
+        is_pre_vote: bool,
+    ) -> MonotonicMillis {
+        let mut next = MonotonicMillis::MAX;
         for voter in voters {
             if self.peers.busy_until(voter.id, self.now).is_none()
                 && let Some(to) = self.next_vote_destination(voter.id)
@@ -37,11 +42,11 @@ impl Quorum {
         let end = self.end();
         let partition = PartitionData {
             partition_index: PARTITION,
-            replica_epoch: self.epoch,
-            replica_id: self.config.replica.id,
+            replica_epoch: self.epoch.0,
+            replica_id: self.config.replica.id.0,
             replica_directory_id: self.config.replica.directory_id,
             voter_directory_id: voter.directory_id,
-            last_offset_epoch: end.epoch,
+            last_offset_epoch: end.epoch.0,
             last_offset: end.offset,
             pre_vote: is_pre_vote,
             ..PartitionData::default()
@@ -53,7 +58,7 @@ impl Quorum {
         };
         VoteRequest {
             cluster_id: Some(self.config.cluster_id.clone()),
-            voter_id: voter.id,
+            voter_id: voter.id.0,
             topics: vec![topic],
             ..VoteRequest::default()
         }
@@ -76,28 +81,34 @@ impl Quorum {
         let Some(partition) = partition.filter(|only| only.partition_index == PARTITION) else {
             return refused(ErrorCode::InvalidRequest);
         };
-        let granted = self.decide_vote(partition, request.voter_id);
+        let granted = self.decide_vote(partition, NodeId(request.voter_id));
         self.vote_response(granted, version, listener)
     }
 
-    fn decide_vote(&mut self, request: &PartitionData, voter_id: i32) -> Result<bool, ErrorCode> {
-        let epoch = request.replica_epoch;
-        let last_epoch = request.last_offset_epoch;
+    fn decide_vote(
+        &mut self,
+        request: &PartitionData,
+        voter_id: NodeId,
+    ) -> Result<bool, ErrorCode> {
+        let epoch = LeaderEpoch(request.replica_epoch);
+        let last_epoch = LeaderEpoch(request.last_offset_epoch);
         // A candidate has already bumped its epoch. In a pre-vote, its log may have records from
         // the current epoch.
         let is_possible = last_epoch < epoch || (request.pre_vote && last_epoch == epoch);
-        if request.last_offset < 0 || last_epoch < 0 || !is_possible {
+        if request.last_offset < 0 || !last_epoch.is_valid() || !is_possible {
             return Err(ErrorCode::InvalidRequest);
         }
-        self.check_election_request(request.replica_id, epoch)?;
+        self.check_election_request(NodeId(request.replica_id), epoch)?;
         if epoch > self.epoch {
             self.become_unattached(epoch, None);
         }
         if !self.config.is_addressed(voter_id, request.voter_directory_id) {
             return Err(ErrorCode::InvalidVoterKey);
         }
-        let candidate =
-            ReplicaKey { id: request.replica_id, directory_id: request.replica_directory_id };
+        let candidate = ReplicaKey {
+            id: NodeId(request.replica_id),
+            directory_id: request.replica_directory_id,
+        };
         let is_up_to_date =
             LogPosition { epoch: last_epoch, offset: request.last_offset } >= self.end();
         let is_granted = self.grants(candidate, is_up_to_date, request.pre_vote);
@@ -135,7 +146,7 @@ impl Quorum {
         match &mut self.state {
             State::Unattached { voted: voted @ None, election_at, .. } => {
                 *voted = Some(candidate);
-                if *election_at < Millis::MAX {
+                if *election_at < MonotonicMillis::MAX {
                     *election_at = deadline;
                 }
             }
@@ -159,8 +170,8 @@ impl Quorum {
         let partition = vote_response::PartitionData {
             partition_index: PARTITION,
             error_code: granted.err().unwrap_or(ErrorCode::None).code(),
-            leader_id: leader.id,
-            leader_epoch: leader.epoch,
+            leader_id: leader.id.0,
+            leader_epoch: leader.epoch.0,
             vote_granted: granted == Ok(true),
             ..vote_response::PartitionData::default()
         };
@@ -171,7 +182,7 @@ impl Quorum {
         };
         let endpoint =
             leader.address.filter(|_| version >= ENDPOINTS_FROM).map(|address| NodeEndpoint {
-                node_id: leader.id,
+                node_id: leader.id.0,
                 host: address.host,
                 port: address.port,
                 ..NodeEndpoint::default()
@@ -184,7 +195,7 @@ impl Quorum {
     }
 
     /// Counts a vote.
-    pub(crate) fn on_vote_response(&mut self, peer: i32, response: &VoteResponse) -> bool {
+    pub(crate) fn on_vote_response(&mut self, peer: NodeId, response: &VoteResponse) -> bool {
         let partition = only(&response.topics).and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|_| response.error_code == 0) else { return false };
         if partition.error_code == ErrorCode::None.code() {
@@ -192,8 +203,8 @@ impl Quorum {
         }
         let outcome = self.outcome(
             partition.error_code,
-            partition.leader_id,
-            partition.leader_epoch,
+            NodeId(partition.leader_id),
+            LeaderEpoch(partition.leader_epoch),
             &response.node_endpoints,
         );
         if let Some(is_success) = self.settle(outcome) {

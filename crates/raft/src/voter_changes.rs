@@ -7,6 +7,8 @@
 //! committed. It also waits until it has committed a record in its own epoch, which fences any
 //! uncommitted change from an earlier leader.
 
+use ottla_ids::{LeaderEpoch, NodeId};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::update_raft_voter_response::CurrentLeader;
 use ottla_wire::messages::{
@@ -15,7 +17,7 @@ use ottla_wire::messages::{
     UpdateRaftVoterResponse,
 };
 
-use crate::event::{Destination, Millis, SendFailure, Token};
+use crate::event::{Destination, SendFailure, Token};
 use crate::leading::quorum_records;
 use crate::quorum::Quorum;
 use crate::replica::{Endpoints, ReplicaKey, endpoints_from};
@@ -32,7 +34,7 @@ pub(crate) struct VoterChange {
     pub kind: ChangeKind,
     /// The request's token, until the response is sent.
     pub token: Option<Token>,
-    pub until: Millis,
+    pub until: MonotonicMillis,
     /// Offset of the voters record, once it is appended.
     pub offset: Option<i64>,
 }
@@ -58,8 +60,8 @@ impl Quorum {
         self.check_cluster(request.cluster_id.as_deref())?;
         self.check_leader_request(self.epoch).map_err(|code| (code, None))?;
         let newcomer =
-            ReplicaKey { id: request.voter_id, directory_id: request.voter_directory_id };
-        if newcomer.id < 0 || newcomer.directory_id.is_zero() {
+            ReplicaKey { id: NodeId(request.voter_id), directory_id: request.voter_directory_id };
+        if !newcomer.id.is_valid() || newcomer.directory_id.is_zero() {
             let message = "Add voter request didn't include a valid voter";
             return Err((ErrorCode::InvalidRequest, Some(message.to_owned())));
         }
@@ -187,8 +189,9 @@ impl Quorum {
     fn checked_removal(&self, request: &RemoveRaftVoterRequest) -> Result<VoterSet, Refusal> {
         self.check_cluster(request.cluster_id.as_deref())?;
         self.check_leader_request(self.epoch).map_err(|code| (code, None))?;
-        let voter = ReplicaKey { id: request.voter_id, directory_id: request.voter_directory_id };
-        if voter.id < 0 || voter.directory_id.is_zero() {
+        let voter =
+            ReplicaKey { id: NodeId(request.voter_id), directory_id: request.voter_directory_id };
+        if !voter.id.is_valid() || voter.directory_id.is_zero() {
             let message = "Remove voter request didn't include a valid voter";
             return Err((ErrorCode::InvalidRequest, Some(message.to_owned())));
         }
@@ -215,8 +218,8 @@ impl Quorum {
         UpdateRaftVoterResponse {
             error_code: code.code(),
             current_leader: CurrentLeader {
-                leader_id: leader.id,
-                leader_epoch: leader.epoch,
+                leader_id: leader.id.0,
+                leader_epoch: leader.epoch.0,
                 host,
                 port,
                 ..CurrentLeader::default()
@@ -229,16 +232,19 @@ impl Quorum {
         if self.is_other_cluster(request.cluster_id.as_deref()) {
             return Err(ErrorCode::InconsistentClusterId);
         }
-        self.check_leader_request(request.current_leader_epoch)?;
+        self.check_leader_request(LeaderEpoch(request.current_leader_epoch))?;
         let feature = &request.k_raft_version_feature;
         let min = feature.min_supported_version;
         let max = feature.max_supported_version;
         let voter = Voter {
-            key: ReplicaKey { id: request.voter_id, directory_id: request.voter_directory_id },
+            key: ReplicaKey {
+                id: NodeId(request.voter_id),
+                directory_id: request.voter_directory_id,
+            },
             endpoints: endpoints_from!(request.listeners),
             kraft_versions: VersionRange { min, max },
         };
-        let is_complete = voter.key.id >= 0
+        let is_complete = voter.key.id.is_valid()
             && !voter.key.directory_id.is_zero()
             && voter.endpoints.get(&self.config.listener).is_some()
             && (0..=max).contains(&min);
@@ -342,14 +348,14 @@ impl Quorum {
 
     /// Fails a voter change that has timed out. Returns the deadline of the change still in
     /// progress, if any.
-    pub(crate) fn expire_voter_change(&mut self) -> Millis {
+    pub(crate) fn expire_voter_change(&mut self) -> MonotonicMillis {
         let now = self.now;
-        let State::Leader(leader) = &mut self.state else { return Millis::MAX };
+        let State::Leader(leader) = &mut self.state else { return MonotonicMillis::MAX };
         if let Some(change) = leader.voter_change.take_if(|change| change.until <= now) {
             self.finish_voter_change(change, ErrorCode::RequestTimedOut, None);
-            return Millis::MAX;
+            return MonotonicMillis::MAX;
         }
-        leader.voter_change.as_ref().map_or(Millis::MAX, |change| change.until)
+        leader.voter_change.as_ref().map_or(MonotonicMillis::MAX, |change| change.until)
     }
 
     /// Responds to the voter change request, unless a response was already sent.

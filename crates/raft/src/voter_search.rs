@@ -9,21 +9,24 @@
 
 use std::collections::BTreeMap;
 
-use crate::event::{Destination, Millis};
+use ottla_ids::NodeId;
+use ottla_time::MonotonicMillis;
+
+use crate::event::Destination;
 use crate::quorum::Quorum;
 use crate::replica::Address;
 
 /// The searches of one replica, by the voter's node id.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct VoterSearch {
-    silent: BTreeMap<i32, SilentVoter>,
-    found: BTreeMap<i32, FoundVoter>,
+    silent: BTreeMap<NodeId, SilentVoter>,
+    found: BTreeMap<NodeId, FoundVoter>,
 }
 
 /// A voter that has not responded to a Vote request.
 #[derive(Clone, Debug)]
 struct SilentVoter {
-    since: Millis,
+    since: MonotonicMillis,
     attempts: usize,
     /// The bootstrap server that got the last request, unless it went to the voter's known address.
     guess: Option<Address>,
@@ -44,14 +47,14 @@ impl VoterSearch {
 
     /// Returns true if the last Vote request for a voter went to a server that may be a different
     /// replica.
-    pub fn is_guessing(&self, id: i32) -> bool {
+    pub fn is_guessing(&self, id: NodeId) -> bool {
         self.silent.get(&id).is_some_and(|voter| voter.guess.is_some())
     }
 }
 
 impl Quorum {
     /// Returns a voter's address on the controller listener.
-    pub(crate) fn voter_destination(&self, id: i32) -> Option<Destination> {
+    pub(crate) fn voter_destination(&self, id: NodeId) -> Option<Destination> {
         let recorded = self.recorded_address(id)?;
         let found = self.search.found.get(&id).filter(|found| found.recorded == *recorded);
         Some(Destination { id, address: found.map_or(recorded, |found| &found.actual).clone() })
@@ -59,12 +62,12 @@ impl Quorum {
 
     /// Returns the destination of the next Vote request. After an election timeout without a
     /// response, rotates through the bootstrap servers and the known address.
-    pub(crate) fn next_vote_destination(&mut self, id: i32) -> Option<Destination> {
+    pub(crate) fn next_vote_destination(&mut self, id: NodeId) -> Option<Destination> {
         let known = self.voter_destination(id)?;
         let guesses = self.possible_addresses(&known);
         let silent = SilentVoter { since: self.now, attempts: 0, guess: None };
         let silent = self.search.silent.entry(id).or_insert(silent);
-        if self.now - silent.since >= self.config.timeouts.election_ms {
+        if self.now.millis_since(silent.since) >= self.config.timeouts.election_ms {
             silent.guess = guesses.get(silent.attempts % (guesses.len() + 1)).cloned();
             silent.attempts += 1;
         }
@@ -72,7 +75,7 @@ impl Quorum {
     }
 
     /// Records that the last Vote request reached the intended voter.
-    pub(crate) fn voter_has_responded(&mut self, id: i32) {
+    pub(crate) fn voter_has_responded(&mut self, id: NodeId) {
         self.refused_at.remove(&id);
         let guess = self.search.silent.remove(&id).and_then(|voter| voter.guess);
         if let Some((actual, recorded)) = guess.zip(self.recorded_address(id).cloned()) {
@@ -80,7 +83,7 @@ impl Quorum {
         }
     }
 
-    fn recorded_address(&self, id: i32) -> Option<&Address> {
+    fn recorded_address(&self, id: NodeId) -> Option<&Address> {
         self.log.voters().get(id)?.endpoints.get(&self.config.listener)
     }
 

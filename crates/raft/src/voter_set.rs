@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::NodeId;
 use ottla_wire::Uuid;
 use ottla_wire::messages::VotersRecord;
 use ottla_wire::messages::voters_record::{self, KRaftVersionFeature};
@@ -34,13 +35,13 @@ pub struct Voter {
 
 /// Voters by node id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct VoterSet(BTreeMap<i32, Voter>);
+pub struct VoterSet(BTreeMap<NodeId, Voter>);
 
 impl VoterSet {
     /// Creates a static voter set from `controller.quorum.voters`, which has no directory IDs.
     pub fn from_addresses(
         listener: &str,
-        addresses: impl IntoIterator<Item = (i32, Address)>,
+        addresses: impl IntoIterator<Item = (NodeId, Address)>,
     ) -> Self {
         let voter = |(id, address)| Voter {
             key: ReplicaKey { id, directory_id: Uuid::ZERO },
@@ -58,7 +59,7 @@ impl VoterSet {
     /// Creates a set from a control record.
     pub fn from_record(record: &VotersRecord) -> Self {
         Self::new(record.voters.iter().map(|voter| Voter {
-            key: ReplicaKey { id: voter.voter_id, directory_id: voter.voter_directory_id },
+            key: ReplicaKey { id: NodeId(voter.voter_id), directory_id: voter.voter_directory_id },
             endpoints: endpoints_from!(voter.endpoints),
             kraft_versions: VersionRange {
                 min: voter.k_raft_version_feature.min_supported_version,
@@ -70,7 +71,7 @@ impl VoterSet {
     /// Converts the set to a control record.
     pub fn to_record(&self) -> VotersRecord {
         let voters = self.0.values().map(|voter| voters_record::Voter {
-            voter_id: voter.key.id,
+            voter_id: voter.key.id.0,
             voter_directory_id: voter.key.directory_id,
             endpoints: endpoints_into!(voter.endpoints, voters_record::Endpoint),
             k_raft_version_feature: KRaftVersionFeature {
@@ -89,7 +90,7 @@ impl VoterSet {
     }
 
     /// Returns the voter with the given node ID.
-    pub fn get(&self, id: i32) -> Option<&Voter> {
+    pub fn get(&self, id: NodeId) -> Option<&Voter> {
         self.0.get(&id)
     }
 
@@ -109,14 +110,20 @@ impl VoterSet {
     }
 
     /// Returns a voter's endpoints, which are empty if the node is not a voter.
-    pub fn endpoints(&self, id: i32) -> Endpoints {
+    pub fn endpoints(&self, id: NodeId) -> Endpoints {
         self.0.get(&id).map(|voter| voter.endpoints.clone()).unwrap_or_default()
     }
 
     /// Returns a voter's election delay after the leader's process has exited. Delays are staggered
     /// to avoid split votes. Even the first voter waits briefly, so that the other voters can
     /// detect the failure.
-    pub(crate) fn turn_ms(&self, id: i32, leader: i32, wait_ms: i64, jitter: &mut Jitter) -> i64 {
+    pub(crate) fn turn_ms(
+        &self,
+        id: NodeId,
+        leader: NodeId,
+        wait_ms: i64,
+        jitter: &mut Jitter,
+    ) -> i64 {
         let others = self.0.keys().filter(|voter| **voter != leader);
         let turn = others.clone().position(|voter| *voter == id);
         let turns = others.count();
@@ -173,7 +180,7 @@ mod tests {
     fn voter(id: i32, directory: u8) -> Voter {
         let address = Address { host: format!("h{id}"), port: 9093 };
         Voter {
-            key: ReplicaKey { id, directory_id: Uuid::from_bytes([directory; 16]) },
+            key: ReplicaKey { id: NodeId(id), directory_id: Uuid::from_bytes([directory; 16]) },
             endpoints: Endpoints::one("controller", address),
             kraft_versions: VersionRange { min: 0, max: 1 },
         }
@@ -183,7 +190,10 @@ mod tests {
     fn record_holds_the_whole_set() {
         let voters = VoterSet::new([voter(2, 2), voter(1, 1)]);
         assert_eq!(VoterSet::from_record(&voters.to_record()), voters);
-        assert_eq!(voters.endpoints(2).get("Controller").map(|address| address.port), Some(9093));
+        assert_eq!(
+            voters.endpoints(NodeId(2)).get("Controller").map(|address| address.port),
+            Some(9093)
+        );
     }
 
     #[test]
@@ -191,9 +201,9 @@ mod tests {
         let voters = VoterSet::new([voter(1, 1), voter(2, 2), voter(5, 5)]);
         let mut jitter = Jitter::new(7);
         for _ in 0..100 {
-            let mut turn = |id| voters.turn_ms(id, 2, 300, &mut jitter);
-            assert!((30..60).contains(&turn(1)) && (180..210).contains(&turn(5)));
-            assert!((0..300).contains(&turn(9)), "no voter");
+            let mut turn = |id| voters.turn_ms(id, NodeId(2), 300, &mut jitter);
+            assert!((30..60).contains(&turn(NodeId(1))) && (180..210).contains(&turn(NodeId(5))));
+            assert!((0..300).contains(&turn(NodeId(9))), "no voter");
         }
     }
 

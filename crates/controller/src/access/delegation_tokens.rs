@@ -4,6 +4,7 @@
 use ottla_security::Principal;
 use ottla_security::delegation_token::{DelegationTokens, Expiry, NewToken, is_expired};
 use ottla_state_machine::{Decision, Millis};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{
     CreateDelegationTokenRequest, CreateDelegationTokenResponse, DelegationTokenRecord,
@@ -22,7 +23,7 @@ impl Controller {
         request: CreateDelegationTokenRequest,
         requester: &Principal,
         draw: &mut Draw,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Outcome {
         let kind = request.owner_principal_type.as_deref().unwrap_or_default();
         let owner = match request.owner_principal_name.as_deref() {
@@ -71,7 +72,7 @@ impl Controller {
         &self,
         request: &RenewDelegationTokenRequest,
         requester: &Principal,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Outcome {
         let now = self.wall_time(now);
         let renewed = self.token_of(&request.hmac).and_then(|(tokens, token)| {
@@ -96,7 +97,7 @@ impl Controller {
         &self,
         request: &ExpireDelegationTokenRequest,
         requester: &Principal,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Outcome {
         let now = self.wall_time(now);
         let expired = self.token_of(&request.hmac).and_then(|(tokens, token)| {
@@ -125,7 +126,7 @@ impl Controller {
     }
 
     /// Removes expired tokens every `delegation.token.expiry.check.interval.ms`.
-    pub(crate) fn remove_expired_tokens(&self, now: Millis) -> Decision<Self> {
+    pub(crate) fn remove_expired_tokens(&self, now: MonotonicMillis) -> Decision<Self> {
         let mut decision = Decision::nothing();
         if self.tokens_due.is_none_or(|at| at > now) {
             return decision;

@@ -322,7 +322,7 @@ fn delegation_tokens_live_until_they_expire() {
     let (records, created) = ask(&mut lab, "a", wish);
     let ResponseBody::CreateDelegationToken(created) = created else { panic!("{created:?}") };
     assert_eq!((created.error_code, created.principal_name.as_str(), records.len()), (0, "a", 1));
-    assert_eq!(created.expiry_timestamp_ms, lab.now + 10_000);
+    assert_eq!(created.expiry_timestamp_ms, lab.now.0 + 10_000);
     assert_eq!(created.token_id.len(), 22);
     assert_eq!(created.token_requester_principal_name, "a");
     let old = Request::call(CreateDelegationTokenRequest::default(), 2, [5, 6]);

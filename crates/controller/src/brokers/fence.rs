@@ -1,7 +1,9 @@
 //! Fences brokers that stop sending heartbeats, removing them from leadership and from ISRs.
 
+use ottla_ids::NodeId;
 use ottla_metadata::BrokerImage;
 use ottla_state_machine::{Decision, Millis};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{BrokerRegistrationChangeRecord, MetadataRecord};
 
 use super::sessions::SessionTouch;
@@ -19,7 +21,7 @@ impl Controller {
     ///
     /// This node's broker shares the controller's process. If it has sent no heartbeat since the
     /// controller became active, the registration in the log is from an earlier process.
-    pub(crate) fn has_valid_session(&self, broker: &BrokerImage, now: Millis) -> bool {
+    pub(crate) fn has_valid_session(&self, broker: &BrokerImage, now: MonotonicMillis) -> bool {
         let session = self.sessions.get(broker.id);
         if broker.id == self.settings.node_id && session.is_some_and(|session| session.assumed) {
             return false;
@@ -31,7 +33,7 @@ impl Controller {
     }
 
     /// Returns the earliest session expiry among unfenced brokers, with the broker's ID.
-    pub(crate) fn next_stale_broker(&self) -> Option<(Millis, i32)> {
+    pub(crate) fn next_stale_broker(&self) -> Option<(MonotonicMillis, NodeId)> {
         let unfenced = self.image.brokers.values().filter(|broker| !broker.fenced);
         let ends = unfenced.filter_map(|broker| {
             let (_, at) = self.sessions.get(broker.id)?.heard?;
@@ -43,7 +45,7 @@ impl Controller {
     /// Fences one broker whose session has expired. Brokers are fenced one at a time so that each
     /// election sees the result of the previous election. A broker with many partitions is first
     /// removed from them in back-to-back steps.
-    pub(crate) fn fence_one_stale_broker(&self, now: Millis) -> Option<Decision<Self>> {
+    pub(crate) fn fence_one_stale_broker(&self, now: MonotonicMillis) -> Option<Decision<Self>> {
         let (_, id) = self.next_stale_broker().filter(|(at, _)| *at <= now)?;
         Some(self.fence_after(id, self.left_by(id)))
     }
@@ -58,7 +60,7 @@ impl Controller {
     /// Emits one step's worth of `changes`. The final step also fences the broker.
     fn fence_after(
         &self,
-        broker: i32,
+        broker: NodeId,
         changes: impl Iterator<Item = MetadataRecord>,
     ) -> Decision<Self> {
         let mut records: Vec<_> = changes.take(PARTITIONS_PER_STEP_MAX).collect();
@@ -72,7 +74,7 @@ impl Controller {
     }
 
     /// Returns the changes that remove a broker from leadership and from ISRs.
-    pub(super) fn left_by(&self, broker: i32) -> impl Iterator<Item = MetadataRecord> {
+    pub(super) fn left_by(&self, broker: NodeId) -> impl Iterator<Item = MetadataRecord> {
         // Without eligible leader replicas, the last ISR member stays in the ISR, so every step
         // would revisit those partitions.
         let waiting = self.elr_enabled().then(|| self.index.waiting_for(broker));
@@ -85,7 +87,7 @@ impl Controller {
     /// every ISR and ELR (KIP-966).
     pub(super) fn left_at_restart(
         &self,
-        broker: i32,
+        broker: NodeId,
         was_clean: bool,
     ) -> Box<dyn Iterator<Item = MetadataRecord> + '_> {
         if was_clean || !self.elr_enabled() {
@@ -106,7 +108,7 @@ impl Controller {
     pub(super) fn unfence(
         &self,
         broker: &BrokerImage,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> (Vec<MetadataRecord>, Option<ScanDue>) {
         let changed = BrokerChange { coming: broker.id, ..BrokerChange::NONE };
         let (mut records, next) = self.elect_missing(changed, None, now);
@@ -123,8 +125,8 @@ impl Controller {
 /// Builds a registration change in which `fenced` is 1 to fence or -1 to unfence.
 fn fencing(broker: &BrokerImage, fenced: i8) -> MetadataRecord {
     MetadataRecord::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
-        broker_id: broker.id,
-        broker_epoch: broker.epoch,
+        broker_id: broker.id.0,
+        broker_epoch: broker.epoch.0,
         fenced,
         ..Default::default()
     })

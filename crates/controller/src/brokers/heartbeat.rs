@@ -9,8 +9,10 @@
 //! Version 1 adds failed directories. Version 2 adds cordoned directories, which accept no new
 //! replicas.
 
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::BrokerImage;
-use ottla_state_machine::{Decision, Millis, Offset};
+use ottla_state_machine::{Decision, Offset};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationChangeRecord, MetadataRecord,
 };
@@ -30,9 +32,13 @@ enum State {
 }
 
 impl Controller {
-    pub(crate) fn broker_heartbeat(&self, request: BrokerHeartbeatRequest, now: Millis) -> Outcome {
-        let id = request.broker_id;
-        let epoch = request.broker_epoch;
+    pub(crate) fn broker_heartbeat(
+        &self,
+        request: BrokerHeartbeatRequest,
+        now: MonotonicMillis,
+    ) -> Outcome {
+        let id = NodeId(request.broker_id);
+        let epoch = BrokerEpoch(request.broker_epoch);
         let known = self.check_broker_epoch(id, epoch).map(|()| self.image.broker(id));
         let broker = match known {
             Ok(Some(broker)) => broker,
@@ -113,7 +119,7 @@ impl Controller {
         &self,
         broker: &BrokerImage,
         next: State,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> (Vec<MetadataRecord>, Option<Touch>) {
         match next {
             // The broker is already fenced, so there is nothing to write.
@@ -125,8 +131,8 @@ impl Controller {
             }
             State::Leaving => {
                 let begun = BrokerRegistrationChangeRecord {
-                    broker_id: broker.id,
-                    broker_epoch: broker.epoch,
+                    broker_id: broker.id.0,
+                    broker_epoch: broker.epoch.0,
                     in_controlled_shutdown: 1,
                     ..Default::default()
                 };
@@ -139,7 +145,7 @@ impl Controller {
     /// step also returns a session update.
     fn leave(
         &self,
-        broker: i32,
+        broker: NodeId,
         mut records: Vec<MetadataRecord>,
     ) -> (Vec<MetadataRecord>, Option<Touch>) {
         let before = records.len();
@@ -157,7 +163,7 @@ impl Controller {
     }
 
     /// Returns a broker in controlled shutdown that may still have partitions to give up.
-    pub(crate) fn next_leaving(&self) -> Option<i32> {
+    pub(crate) fn next_leaving(&self) -> Option<NodeId> {
         let mut leaving =
             self.image.brokers.values().filter(|broker| self.state_of(broker) == State::Leaving);
         let has_left =
@@ -167,7 +173,7 @@ impl Controller {
 
     /// Returns true once every active broker has replayed the records of this broker's controlled
     /// shutdown.
-    fn all_followed_past(&self, leaving: i32) -> bool {
+    fn all_followed_past(&self, leaving: NodeId) -> bool {
         let Some(begun) = self.sessions.get(leaving).and_then(|session| session.leaving_at) else {
             return false;
         };
@@ -195,8 +201,8 @@ impl Controller {
             if broker.cordoned_directories.as_ref() != Some(&sorted) {
                 records.push(MetadataRecord::BrokerRegistrationChange(
                     BrokerRegistrationChangeRecord {
-                        broker_id: broker.id,
-                        broker_epoch: broker.epoch,
+                        broker_id: broker.id.0,
+                        broker_epoch: broker.epoch.0,
                         cordoned_log_dirs: Some(cordoned.clone()),
                         ..Default::default()
                     },
@@ -206,7 +212,7 @@ impl Controller {
         records
     }
 
-    fn registration_offset(&self, broker: i32) -> Offset {
+    fn registration_offset(&self, broker: NodeId) -> Offset {
         self.registered_at.get(&broker).copied().unwrap_or(Offset::MAX)
     }
 }

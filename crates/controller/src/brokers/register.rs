@@ -5,9 +5,10 @@
 
 use std::collections::BTreeSet;
 
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::version::METADATA_VERSION;
 use ottla_metadata::{BrokerImage, ConfigResource, directory};
-use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::broker_registration_request::Feature;
 use ottla_wire::messages::register_broker_record::{BrokerEndpoint, BrokerFeature};
@@ -29,25 +30,25 @@ impl Controller {
     pub(crate) fn register_broker(
         &self,
         request: BrokerRegistrationRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Outcome {
-        let existing = self.image.broker(request.broker_id);
+        let existing = self.image.broker(NodeId(request.broker_id));
         if let Err(refusal) = self.check_registration(&request, existing, now) {
             return refused(refusal.code);
         }
-        let broker = request.broker_id;
+        let broker = NodeId(request.broker_id);
         let amended = existing.filter(|known| known.incarnation_id == request.incarnation_id);
         let mut records = Vec::new();
         if amended.is_none() {
             // Only the epoch of the current registration proves a clean shutdown. An unregistered
             // broker has no such proof, since its disks may have been replaced.
-            let was_clean =
-                existing.is_some_and(|known| known.epoch == request.previous_broker_epoch);
+            let was_clean = existing
+                .is_some_and(|known| known.epoch == BrokerEpoch(request.previous_broker_epoch));
             records =
                 self.left_at_restart(broker, was_clean).take(PARTITIONS_PER_STEP_MAX).collect();
             if records.len() == PARTITIONS_PER_STEP_MAX {
                 // The changes are made in steps while the broker retries.
-                let touch = SessionTouch::Returning { broker, was_clean };
+                let touch = SessionTouch::Returning { broker: broker, was_clean };
                 return refused(ErrorCode::DuplicateBrokerRegistration).touching([touch]);
             }
         }
@@ -56,11 +57,11 @@ impl Controller {
             record.fenced = known.fenced;
             record.in_controlled_shutdown = known.in_controlled_shutdown;
         }
-        record.broker_epoch = amended.map_or(self.next_offset, |known| known.epoch);
+        record.broker_epoch = amended.map_or(self.next_offset, |known| known.epoch.0);
         let response =
             BrokerRegistrationResponse { broker_epoch: record.broker_epoch, ..Default::default() };
         records.push(MetadataRecord::RegisterBroker(record));
-        let fresh = amended.is_none().then_some(SessionTouch::Registered { broker });
+        let fresh = amended.is_none().then_some(SessionTouch::Registered { broker: broker });
         Outcome::new(records, response).touching(fresh)
     }
 
@@ -68,7 +69,7 @@ impl Controller {
         &self,
         request: &BrokerRegistrationRequest,
         existing: Option<&BrokerImage>,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<(), Refusal> {
         if request.cluster_id != self.settings.cluster_id {
             return Err(Refusal::silent(ErrorCode::InconsistentClusterId));
@@ -91,7 +92,8 @@ impl Controller {
     fn check_directories(&self, request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
         let distinct: BTreeSet<_> = request.log_dirs.iter().collect();
         let taken = || {
-            let others = self.image.brokers.values().filter(|other| other.id != request.broker_id);
+            let others =
+                self.image.brokers.values().filter(|other| other.id != NodeId(request.broker_id));
             others.into_iter().any(|other| other.directories.iter().any(|id| distinct.contains(id)))
         };
         if request.log_dirs.is_empty()
@@ -151,7 +153,7 @@ impl Controller {
     }
 
     pub(crate) fn unregister_broker(&self, request: UnregisterBrokerRequest) -> Outcome {
-        let id = request.broker_id;
+        let id = NodeId(request.broker_id);
         let Some(broker) = self.image.broker(id) else {
             return Outcome::answer(UnregisterBrokerResponse {
                 error_code: ErrorCode::BrokerIdNotRegistered.code(),
@@ -164,8 +166,8 @@ impl Controller {
         records.extend(self.follow(changed, self.index.eligible(id)));
         records.extend(self.uncordon(id));
         records.push(MetadataRecord::UnregisterBroker(UnregisterBrokerRecord {
-            broker_id: id,
-            broker_epoch: broker.epoch,
+            broker_id: id.0,
+            broker_epoch: broker.epoch.0,
             ..Default::default()
         }));
         Outcome::new(records, UnregisterBrokerResponse::default())
@@ -173,7 +175,7 @@ impl Controller {
 
     /// Removes the cordon of a broker that is being unregistered. A future broker with the same ID
     /// has different directories and would otherwise get no replicas.
-    fn uncordon(&self, broker: i32) -> Option<MetadataRecord> {
+    fn uncordon(&self, broker: NodeId) -> Option<MetadataRecord> {
         let resource = ConfigResource::broker(broker);
         self.image.configs.get(&resource)?.get(CORDONED)?;
         Some(MetadataRecord::Config(ConfigRecord {
@@ -186,7 +188,11 @@ impl Controller {
     }
 
     /// Rejects a request whose broker epoch differs from the registered epoch.
-    pub(crate) fn check_broker_epoch(&self, broker: i32, epoch: i64) -> Result<(), Refusal> {
+    pub(crate) fn check_broker_epoch(
+        &self,
+        broker: NodeId,
+        epoch: BrokerEpoch,
+    ) -> Result<(), Refusal> {
         match self.image.broker(broker) {
             None => Err(Refusal::new(
                 ErrorCode::StaleBrokerEpoch,

@@ -3,36 +3,38 @@
 
 use std::collections::BTreeMap;
 
-use ottla_state_machine::{Millis, Offset};
+use ottla_ids::{BrokerEpoch, NodeId};
+use ottla_state_machine::Offset;
+use ottla_time::MonotonicMillis;
 
 /// A time far enough in the past that any session has expired.
-const LONG_AGO: Millis = Millis::MIN / 4;
+const LONG_AGO: MonotonicMillis = MonotonicMillis(i64::MIN / 4);
 
 /// An update to a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionTouch {
     /// A new incarnation registered and has not sent a heartbeat yet.
-    Registered { broker: i32 },
+    Registered { broker: NodeId },
     /// A session that a new active controller assumes until the first heartbeat.
-    Assumed { broker: i32, epoch: i64, at: Millis },
+    Assumed { broker: NodeId, epoch: BrokerEpoch, at: MonotonicMillis },
     /// A heartbeat arrived.
-    Heard { broker: i32, epoch: i64, at: Millis },
+    Heard { broker: NodeId, epoch: BrokerEpoch, at: MonotonicMillis },
     /// The metadata offset of the broker's last heartbeat.
-    Followed { broker: i32, offset: Offset },
+    Followed { broker: NodeId, offset: Offset },
     /// The controlled shutdown ends at `offset` of the log.
-    Leaving { broker: i32, offset: Offset },
+    Leaving { broker: NodeId, offset: Offset },
     /// The broker is dead, so its session expires early.
-    Gone { broker: i32 },
+    Gone { broker: NodeId },
     /// The broker is re-registering and must first be removed from its partitions.
-    Returning { broker: i32, was_clean: bool },
+    Returning { broker: NodeId, was_clean: bool },
     /// The session is over.
-    Ended { broker: i32 },
+    Ended { broker: NodeId },
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Session {
     /// Epoch and time of the last heartbeat.
-    pub heard: Option<(i64, Millis)>,
+    pub heard: Option<(BrokerEpoch, MonotonicMillis)>,
     /// True if no heartbeat has arrived since the controller became active.
     pub assumed: bool,
     /// The metadata offset that the broker last reported, or -1 if unknown.
@@ -52,22 +54,22 @@ impl Session {
 /// Sessions by broker.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
-    by_broker: BTreeMap<i32, Session>,
+    by_broker: BTreeMap<NodeId, Session>,
 }
 
 impl Sessions {
-    pub fn get(&self, broker: i32) -> Option<&Session> {
+    pub fn get(&self, broker: NodeId) -> Option<&Session> {
         self.by_broker.get(&broker)
     }
 
     /// Returns a re-registering broker that still has partitions, and whether its shutdown was
     /// clean.
-    pub fn returning(&self) -> Option<(i32, bool)> {
+    pub fn returning(&self) -> Option<(NodeId, bool)> {
         let mut sessions = self.by_broker.iter();
         sessions.find_map(|(broker, session)| Some((*broker, session.returning?)))
     }
 
-    pub fn forget(&mut self, broker: i32) {
+    pub fn forget(&mut self, broker: NodeId) {
         self.by_broker.remove(&broker);
     }
 

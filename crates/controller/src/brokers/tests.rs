@@ -1,3 +1,4 @@
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::NO_LEADER;
 use ottla_state_machine::Machine;
 use ottla_wire::messages::*;
@@ -21,7 +22,7 @@ fn registered_brokers_are_unfenced_once_they_have_caught_up() {
     assert!(answer.is_fenced && !answer.is_caught_up);
     let answer = lab.heartbeat(1, false);
     assert!(!answer.is_fenced && answer.is_caught_up && !answer.should_shut_down);
-    assert!(lab.controller.is_active(1));
+    assert!(lab.controller.is_active(NodeId(1)));
 }
 
 #[test]
@@ -71,23 +72,26 @@ fn invalid_registrations_are_refused() {
 fn brokers_without_heartbeats_are_fenced_until_the_next_one() {
     let mut lab = TestController::with_brokers(&[1, 2]);
     lab.topic("t", &[&[1, 2]]);
-    assert_eq!(lab.partition("t", 0).leader, 1);
+    assert_eq!(lab.partition("t", 0).leader, NodeId(1));
     lab.now += 5_000;
     lab.heartbeat(2, false);
     let due = lab.now + 4_000;
     assert!(lab.controller.next_deadline().is_some_and(|at| at <= due));
-    lab.now = due - 1;
+    lab.now = due.saturating_sub(1);
     while !lab.expire().is_empty() {}
-    assert!(lab.controller.is_active(1));
+    assert!(lab.controller.is_active(NodeId(1)));
     lab.now = due;
     lab.expire();
-    assert!(!lab.controller.is_active(1));
+    assert!(!lab.controller.is_active(NodeId(1)));
     let partition = lab.partition("t", 0);
-    assert_eq!((partition.leader, partition.leader_epoch, partition.isr), (2, 1, vec![2]));
+    assert_eq!(
+        (partition.leader, partition.leader_epoch, partition.isr),
+        (NodeId(2), LeaderEpoch(1), vec![NodeId(2)])
+    );
     lab.heartbeat(1, false);
-    assert!(lab.controller.is_active(1));
+    assert!(lab.controller.is_active(NodeId(1)));
     // Out of sync: it must catch up before it may lead.
-    assert_eq!(lab.partition("t", 0).leader, 2);
+    assert_eq!(lab.partition("t", 0).leader, NodeId(2));
 }
 
 #[test]
@@ -103,10 +107,13 @@ fn brokers_that_are_reported_gone_are_fenced_and_register_again_at_once() {
     };
     lab.call(last_words.clone(), 1);
     lab.expire();
-    assert_eq!((lab.controller.is_active(1), lab.partition("t", 0).leader), (false, 2));
+    assert_eq!(
+        (lab.controller.is_active(NodeId(1)), lab.partition("t", 0).leader),
+        (false, NodeId(2))
+    );
     // If the report was a false positive, the next heartbeat unfences the broker.
     lab.heartbeat(1, false);
-    assert!(lab.controller.is_active(1));
+    assert!(lab.controller.is_active(NodeId(1)));
     lab.call(last_words, 1);
     assert_eq!(lab.register(1, 2, -1), 0);
 }
@@ -123,11 +130,11 @@ fn brokers_with_many_partitions_are_fenced_in_steps() {
     lab.heartbeat(2, false);
     lab.now += 4_000;
     assert_eq!(lab.expire().len(), PARTITIONS_PER_STEP_MAX);
-    assert!(lab.controller.is_active(1));
+    assert!(lab.controller.is_active(NodeId(1)));
     // Records for the remaining partition, the single-replica partition, and the broker itself.
     assert_eq!(lab.expire().len(), 3);
-    assert!(!lab.controller.is_active(1));
-    assert_eq!(lab.controller.index.led_by(2).count(), count);
+    assert!(!lab.controller.is_active(NodeId(1)));
+    assert_eq!(lab.controller.index.led_by(NodeId(2)).count(), count);
     assert_eq!(lab.partition("alone", 0).leader, NO_LEADER);
 }
 
@@ -141,12 +148,15 @@ fn partitions_that_wait_for_a_lost_broker_are_looked_at_once() {
     lab.now += 4_000;
     assert_eq!(lab.expire().len(), PARTITIONS_PER_STEP_MAX);
     let index = &lab.controller.index;
-    assert_eq!((index.served_in_sync(1).count(), index.waiting_for(1).count()), (1, 1_000));
+    assert_eq!(
+        (index.served_in_sync(NodeId(1)).count(), index.waiting_for(NodeId(1)).count()),
+        (1, 1_000)
+    );
     assert_eq!(lab.expire().len(), 2);
-    assert!(!lab.controller.is_active(1));
+    assert!(!lab.controller.is_active(NodeId(1)));
     lab.heartbeat(1, false);
     assert_eq!(lab.expire().len(), 1);
-    assert_eq!(lab.controller.index.led_by(1).count(), PARTITIONS_PER_STEP_MAX + 1);
+    assert_eq!(lab.controller.index.led_by(NodeId(1)).count(), PARTITIONS_PER_STEP_MAX + 1);
 }
 
 /// Runs steps until none is due, and returns the number of records of each.
@@ -176,20 +186,23 @@ fn brokers_with_many_partitions_leave_and_return_in_steps() {
     lab.controller = crate::controller::Controller::from_image(settings, image);
     lab.run(crate::request::Request::activate([0, 0]));
     assert_eq!(steps(&mut lab), [PARTITIONS_PER_STEP_MAX, 2, 0]);
-    assert_eq!((lab.controller.index.led_by(1).count(), lab.partition("t", 0).leader), (0, 2));
+    assert_eq!(
+        (lab.controller.index.led_by(NodeId(1)).count(), lab.partition("t", 0).leader),
+        (0, NodeId(2))
+    );
     lab.heartbeat(2, false);
     assert!(lab.heartbeat(1, true).should_shut_down);
 
     let epoch = lab.epoch(1);
     assert_eq!(lab.register(1, 2, epoch), 0);
     lab.heartbeat(1, false);
-    assert_eq!(lab.controller.index.led_by(1).count(), PARTITIONS_PER_STEP_MAX);
+    assert_eq!(lab.controller.index.led_by(NodeId(1)).count(), PARTITIONS_PER_STEP_MAX);
     let settings = lab.controller.settings.clone();
     let image = lab.controller.image().clone();
     lab.controller = crate::controller::Controller::from_image(settings, image);
     lab.run(crate::request::Request::activate([0, 0]));
     assert_eq!(steps(&mut lab), [PARTITIONS_PER_STEP_MAX, 1]);
-    assert_eq!(lab.controller.index.led_by(1).count(), count);
+    assert_eq!(lab.controller.index.led_by(NodeId(1)).count(), count);
 }
 
 #[test]
@@ -206,12 +219,12 @@ fn killed_brokers_with_many_partitions_register_once_these_have_changed() {
         }
         assert_eq!(lab.register(1, 2, -1), refused);
         steps(&mut lab);
-        assert!(!lab.controller.is_active(1));
+        assert!(!lab.controller.is_active(NodeId(1)));
         assert_eq!(lab.register(1, 2, -1), 0);
         assert!(lab.partition("t", 0).elr.is_empty(), "it may lack records");
         lab.heartbeat(1, false);
         steps(&mut lab);
-        assert_eq!(lab.controller.index.led_by(1).count(), count);
+        assert_eq!(lab.controller.index.led_by(NodeId(1)).count(), count);
     }
 }
 
@@ -224,7 +237,7 @@ fn single_brokers_lead_again_after_an_unclean_shutdown() {
     assert_eq!(lab.partition("t", 0).leader, NO_LEADER);
     lab.heartbeat(1, false);
     let partition = lab.partition("t", 0);
-    assert_eq!((partition.leader, partition.isr), (1, vec![1]));
+    assert_eq!((partition.leader, partition.isr), (NodeId(1), vec![NodeId(1)]));
 }
 
 #[test]
@@ -233,13 +246,13 @@ fn controlled_shutdown_waits_for_new_leaders() {
     lab.topic("t", &[&[1, 2]]);
     let answer = lab.heartbeat(1, true);
     assert!(!answer.should_shut_down && !answer.is_fenced);
-    assert_eq!(lab.partition("t", 0).leader, 2);
+    assert_eq!(lab.partition("t", 0).leader, NodeId(2));
     // Broker 2 has not read those records yet.
     assert!(!lab.heartbeat(1, true).should_shut_down);
     lab.heartbeat(2, false);
     let answer = lab.heartbeat(1, true);
     assert!(answer.should_shut_down && answer.is_fenced);
-    assert!(!lab.controller.is_active(1));
+    assert!(!lab.controller.is_active(NodeId(1)));
 }
 
 #[test]
@@ -248,13 +261,16 @@ fn last_brokers_shut_down_at_once_and_lead_again_later() {
     lab.topic("t", &[&[1]]);
     lab.heartbeat(1, true);
     let partition = lab.partition("t", 0);
-    assert_eq!((partition.leader, partition.elr), (NO_LEADER, vec![1]));
+    assert_eq!((partition.leader, partition.elr), (NO_LEADER, vec![NodeId(1)]));
     assert!(lab.heartbeat(1, true).should_shut_down);
     let epoch = lab.epoch(1);
     assert_eq!(lab.register(1, 2, epoch), 0, "the process that was told to end has no session");
     lab.heartbeat(1, false);
     let partition = lab.partition("t", 0);
-    assert_eq!((partition.leader, partition.isr, partition.elr), (1, vec![1], vec![]));
+    assert_eq!(
+        (partition.leader, partition.isr, partition.elr),
+        (NodeId(1), vec![NodeId(1)], vec![])
+    );
 }
 
 #[test]
@@ -284,8 +300,8 @@ fn unregistered_brokers_are_removed() {
     assert_eq!(ask(&mut lab, 9), (ErrorCode::BrokerIdNotRegistered.code(), Some(missing)));
     // Kafka leaves the message at its default, which is empty.
     assert_eq!(ask(&mut lab, 1), (0, Some(String::new())));
-    assert!(lab.controller.image().broker(1).is_none());
-    assert_eq!(lab.partition("t", 0).leader, 2);
+    assert!(lab.controller.image().broker(NodeId(1)).is_none());
+    assert_eq!(lab.partition("t", 0).leader, NodeId(2));
 }
 
 #[test]

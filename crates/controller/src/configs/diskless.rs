@@ -1,6 +1,7 @@
 //! Validates the topic settings for diskless mode and snapshots, and bumps leader epochs when
 //! diskless mode is toggled.
 
+use ottla_ids::LeaderEpoch;
 use ottla_metadata::config::Values;
 use ottla_metadata::config::tiering::{
     DISKLESS_ENABLE, SEGMENTS_TOPIC, SNAPSHOT_ENABLE, STORE_URL, SYSTEM_ENABLE, asks_for_snapshots,
@@ -109,7 +110,7 @@ impl Controller {
         // possible only if the epoch is above 0 and the index is within the per-request limit.
         let may_have_claim = |index: i32, partition: &PartitionImage| {
             is_diskless(before)
-                || (partition.leader_epoch > 0
+                || (partition.leader_epoch > LeaderEpoch(0)
                     && usize::try_from(index)
                         .is_ok_and(|index| index + 1 < RECORDS_PER_REQUEST_MAX))
         };
@@ -118,7 +119,7 @@ impl Controller {
         let changes = partitions.map(|(index, partition)| PartitionChangeRecord {
             topic_id: topic.id,
             partition_id: *index,
-            leader: partition.leader,
+            leader: partition.leader.0,
             ..Default::default()
         });
         changes.map(MetadataRecord::PartitionChange).collect()

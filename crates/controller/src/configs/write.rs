@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::{Layers, Values, group};
 use ottla_metadata::{ConfigResource, ResourceType};
 use ottla_wire::ErrorCode;
@@ -130,7 +131,7 @@ impl Controller {
                 format!("The topic '{name}' does not exist."),
             )),
             ResourceType::Broker if !name.is_empty() => {
-                let id: i32 = name
+                let id: NodeId = name
                     .parse()
                     .map_err(|_| Refusal::invalid_request(format!("Invalid broker name {name}")))?;
                 let is_controller =

@@ -20,13 +20,13 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::tiering::is_diskless;
 use ottla_metadata::{LeaderRecovery, MetadataVersion, NO_LEADER, PartitionImage, directory};
-use ottla_wire::Uuid;
 use ottla_wire::messages::PartitionChangeRecord;
+use ottla_wire::{TopicIdPartition, Uuid};
 
 use crate::controller::Controller;
-use crate::index::PartitionKey;
 
 /// The `leader` value in a record that does not change the leader.
 pub(crate) const NO_LEADER_CHANGE: i32 = -2;
@@ -44,32 +44,32 @@ pub(crate) enum Election {
     /// Like `Online`, but elects an out-of-sync replica as a last resort.
     Unclean,
     /// Elects this broker, which recovers the records from object storage.
-    TakeOver(i32),
+    TakeOver(NodeId),
 }
 
 /// A builder for a partition change record.
 pub(crate) struct PartitionChange<'a> {
     partition: &'a PartitionImage,
-    key: PartitionKey,
+    key: TopicIdPartition,
     version: MetadataVersion,
     elr_enabled: bool,
     min_isr: usize,
-    may_lead: Box<dyn Fn(i32) -> bool + 'a>,
-    is_online: Box<dyn Fn(i32, Uuid) -> bool + 'a>,
-    default_directory: Box<dyn Fn(i32) -> Uuid + 'a>,
+    may_lead: Box<dyn Fn(NodeId) -> bool + 'a>,
+    is_online: Box<dyn Fn(NodeId, Uuid) -> bool + 'a>,
+    default_directory: Box<dyn Fn(NodeId) -> Uuid + 'a>,
     is_diskless: Box<dyn Fn() -> bool + 'a>,
     pub election: Election,
-    pub isr: Vec<i32>,
-    pub replicas: Vec<i32>,
-    pub removing: Vec<i32>,
-    pub adding: Vec<i32>,
+    pub isr: Vec<NodeId>,
+    pub replicas: Vec<NodeId>,
+    pub removing: Vec<NodeId>,
+    pub adding: Vec<NodeId>,
     pub recovery: LeaderRecovery,
     /// A replica that may have lost records.
-    pub unclean_shutdown: Option<i32>,
+    pub unclean_shutdown: Option<NodeId>,
     /// Directories chosen by brokers.
-    pub directories: BTreeMap<i32, Uuid>,
-    elr: Vec<i32>,
-    last_known_elr: Vec<i32>,
+    pub directories: BTreeMap<NodeId, Uuid>,
+    elr: Vec<NodeId>,
+    last_known_elr: Vec<NodeId>,
 }
 
 impl Controller {
@@ -77,11 +77,11 @@ impl Controller {
     /// in sync.
     pub(crate) fn change<'a>(
         &'a self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         partition: &'a PartitionImage,
-        may_lead: impl Fn(i32) -> bool + 'a,
+        may_lead: impl Fn(NodeId) -> bool + 'a,
     ) -> PartitionChange<'a> {
-        let topic = self.image.topics.by_id(key.0);
+        let topic = self.image.topics.by_id(key.topic_id);
         let min_isr = topic.map_or(1, |topic| self.effective_min_isr(topic));
         self.change_above(min_isr, key, partition, may_lead)
     }
@@ -90,9 +90,9 @@ impl Controller {
     pub(super) fn change_above<'a>(
         &'a self,
         min_isr: usize,
-        key: PartitionKey,
+        key: TopicIdPartition,
         partition: &'a PartitionImage,
-        may_lead: impl Fn(i32) -> bool + 'a,
+        may_lead: impl Fn(NodeId) -> bool + 'a,
     ) -> PartitionChange<'a> {
         let directories =
             partition.replicas.iter().copied().zip(partition.directories.iter().copied());
@@ -109,7 +109,7 @@ impl Controller {
             }),
             default_directory: Box::new(|broker| self.default_directory(broker)),
             is_diskless: Box::new(move || {
-                let topic = self.image.topics.by_id(key.0);
+                let topic = self.image.topics.by_id(key.topic_id);
                 let own = topic.and_then(|topic| self.image.configs.topic(&topic.name));
                 own.is_some_and(|own| is_diskless(own))
             }),
@@ -131,8 +131,8 @@ impl PartitionChange<'_> {
     /// Builds the record, or returns `None` if nothing changes.
     pub fn build(mut self) -> Option<PartitionChangeRecord> {
         let mut record = PartitionChangeRecord {
-            partition_id: self.key.1,
-            topic_id: self.key.0,
+            partition_id: self.key.partition,
+            topic_id: self.key.topic_id,
             ..Default::default()
         };
         self.complete_reassignment();
@@ -142,7 +142,7 @@ impl PartitionChange<'_> {
         self.record_elr(&mut record);
         let may_be_set = !self.isr.is_empty() || self.elr_enabled;
         if record.isr.is_none() && may_be_set && self.isr != self.partition.isr {
-            record.isr = Some(self.isr.clone());
+            record.isr = Some(NodeId::to_wire(&self.isr));
         }
         self.bump_epoch_for_shrunk_isr(&mut record);
         self.record_last_known_leader(&mut record);
@@ -159,12 +159,12 @@ impl PartitionChange<'_> {
         if self.removing.is_empty() && self.adding.is_empty() {
             return;
         }
-        let keep = |ids: &[i32]| -> Vec<i32> {
+        let keep = |ids: &[NodeId]| -> Vec<NodeId> {
             ids.iter().copied().filter(|id| !self.removing.contains(id)).collect()
         };
         let isr = keep(&self.isr);
         let replicas = keep(&self.replicas);
-        let in_sync = |ids: &[i32]| ids.iter().all(|id| isr.contains(id));
+        let in_sync = |ids: &[NodeId]| ids.iter().all(|id| isr.contains(id));
         let shrinks = self.adding.len() < self.removing.len();
         if !self.removing.is_empty() && (isr.is_empty() || replicas.is_empty())
             || !in_sync(&keep(&self.adding))
@@ -193,10 +193,11 @@ impl PartitionChange<'_> {
             return;
         }
         let mut candidates = [self.elr.as_slice(), &self.partition.isr].concat();
-        let is_out = |id: &i32, isr: &[i32]| !isr.contains(id);
+        let is_out = |id: &NodeId, isr: &[NodeId]| !isr.contains(id);
         // A broker deletes the log of a removed replica, so the replica starts empty if it is added
         // back.
-        let has_all = |id: &i32| self.replicas.contains(id) && self.unclean_shutdown != Some(*id);
+        let has_all =
+            |id: &NodeId| self.replicas.contains(id) && self.unclean_shutdown != Some(*id);
         self.elr =
             candidates.iter().copied().filter(|id| is_out(id, &self.isr) && has_all(id)).collect();
         sort_and_dedup(&mut self.elr);
@@ -215,10 +216,10 @@ impl PartitionChange<'_> {
             self.isr = vec![leader];
             self.elr.retain(|id| *id != leader);
         }
-        record.leader = leader;
+        record.leader = leader.0;
         if unclean {
             // Records may be lost here: followers truncate to the new leader's log.
-            record.isr = Some(vec![leader]);
+            record.isr = Some(vec![leader.0]);
         }
         // Even an in-sync replica of a diskless partition may lack records that object storage has acknowledged.
         if unclean || (leader != NO_LEADER && (self.is_diskless)()) {
@@ -230,7 +231,7 @@ impl PartitionChange<'_> {
     }
 
     /// Returns the new leader and whether the election is unclean.
-    fn choose_leader(&self) -> (i32, bool) {
+    fn choose_leader(&self) -> (NodeId, bool) {
         let others = match self.election {
             Election::Preferred => {
                 if let Some(preferred) =
@@ -256,7 +257,7 @@ impl PartitionChange<'_> {
             return (leader, true);
         }
         if self.election == Election::Unclean {
-            let is_lost = |id: &&i32| self.is_lost(**id) && (self.may_lead)(**id);
+            let is_lost = |id: &&NodeId| self.is_lost(**id) && (self.may_lead)(**id);
             // A leader without its records is better than no leader.
             let last = self.replicas.iter().find(|id| self.can_lead(**id));
             if let Some(unclean) = last.or_else(|| self.replicas.iter().find(is_lost)) {
@@ -268,7 +269,7 @@ impl PartitionChange<'_> {
 
     /// Returns true if the broker may lead and the replica's directory is online. Uses the
     /// directory after this change, so that a replica moved off a failed disk can lead immediately.
-    fn can_lead(&self, replica: i32) -> bool {
+    fn can_lead(&self, replica: NodeId) -> bool {
         let directory = self.directories.get(&replica);
         (self.may_lead)(replica)
             && directory.is_none_or(|directory| (self.is_online)(replica, *directory))
@@ -277,13 +278,13 @@ impl PartitionChange<'_> {
 
     /// Returns true if the replica lost its records because its broker came back with an empty
     /// disk.
-    fn is_lost(&self, replica: i32) -> bool {
+    fn is_lost(&self, replica: NodeId) -> bool {
         self.directories.get(&replica) == Some(&directory::LOST)
     }
 
     /// Returns true if a lost replica may lead, which requires that all replicas are lost. Once
     /// elected, it stays leader while its broker has yet to report the new directory.
-    fn may_lead_lost(&self, replica: i32) -> bool {
+    fn may_lead_lost(&self, replica: NodeId) -> bool {
         (self.may_lead)(replica) && (self.partition.leader == replica || self.are_all_lost())
     }
 
@@ -293,19 +294,19 @@ impl PartitionChange<'_> {
 
     /// If all replicas are lost, returns the first that may lead. No data is left to preserve, so
     /// there is no reason to wait.
-    fn any_if_all_are_lost(&self) -> Option<i32> {
+    fn any_if_all_are_lost(&self) -> Option<NodeId> {
         let mut replicas = self.replicas.iter().copied().filter(|_| self.are_all_lost());
         replicas.find(|id| (self.may_lead)(*id))
     }
 
-    fn is_valid_leader(&self, replica: i32) -> bool {
+    fn is_valid_leader(&self, replica: NodeId) -> bool {
         let in_sync = self.isr.contains(&replica);
         let eligible = self.isr.is_empty() && self.elr.contains(&replica);
         (in_sync || eligible) && self.can_lead(replica)
     }
 
     /// Returns the last known leader if the ISR and ELR are both empty and its broker is available.
-    fn last_known_leader(&self) -> Option<i32> {
+    fn last_known_leader(&self) -> Option<NodeId> {
         if !self.elr_enabled || !self.elr.is_empty() || !self.isr.is_empty() {
             return None;
         }
@@ -319,7 +320,7 @@ impl PartitionChange<'_> {
     fn bump_epoch_for_removed_replicas(&self, record: &mut PartitionChangeRecord) {
         let lost = self.partition.replicas.iter().any(|id| !self.replicas.contains(id));
         if record.leader == NO_LEADER_CHANGE && lost {
-            record.leader = self.partition.leader;
+            record.leader = self.partition.leader.0;
         }
     }
 
@@ -329,9 +330,9 @@ impl PartitionChange<'_> {
             return;
         }
         if let Some(isr) = &record.isr
-            && self.partition.isr.iter().any(|id| !isr.contains(id))
+            && self.partition.isr.iter().any(|id| !isr.contains(&id.0))
         {
-            record.leader = self.partition.leader;
+            record.leader = self.partition.leader.0;
         }
     }
 
@@ -342,7 +343,7 @@ impl PartitionChange<'_> {
             self.last_known_elr.clear();
         }
         if self.elr != self.partition.elr {
-            record.eligible_leader_replicas = Some(self.elr.clone());
+            record.eligible_leader_replicas = Some(NodeId::to_wire(&self.elr));
         }
     }
 
@@ -357,10 +358,10 @@ impl PartitionChange<'_> {
         }
         let known = &self.partition.last_known_elr;
         let empties = record.isr.as_ref().is_some_and(Vec::is_empty);
-        let stays_led = self.partition.has_leader() && record.leader != NO_LEADER;
+        let stays_led = self.partition.has_leader() && NodeId(record.leader) != NO_LEADER;
         if let Some(last) = self.last_leader().filter(|_| empties) {
             if *known != [last] {
-                record.last_known_elr = Some(vec![last]);
+                record.last_known_elr = Some(vec![last.0]);
             }
         } else if (record.leader >= 0 || stays_led) && !known.is_empty() {
             record.last_known_elr = Some(Vec::new());
@@ -368,7 +369,7 @@ impl PartitionChange<'_> {
     }
 
     /// Returns the current leader or, for a leaderless partition, the sole ISR member.
-    fn last_leader(&self) -> Option<i32> {
+    fn last_leader(&self) -> Option<NodeId> {
         match self.partition.isr.as_slice() {
             _ if self.partition.has_leader() => Some(self.partition.leader),
             [last] => Some(*last),
@@ -390,15 +391,16 @@ impl PartitionChange<'_> {
                 record.directories = Some(directories);
             }
         }
-        let set_if_changed =
-            |target: &[i32], current: &[i32]| (target != current).then(|| target.to_vec());
+        let set_if_changed = |target: &[NodeId], current: &[NodeId]| {
+            (target != current).then(|| NodeId::to_wire(target))
+        };
         record.replicas = set_if_changed(&self.replicas, &self.partition.replicas);
         record.removing_replicas = set_if_changed(&self.removing, &self.partition.removing);
         record.adding_replicas = set_if_changed(&self.adding, &self.partition.adding);
     }
 }
 
-fn sort_and_dedup(ids: &mut Vec<i32>) {
+fn sort_and_dedup(ids: &mut Vec<NodeId>) {
     ids.sort_unstable();
     ids.dedup();
 }
@@ -417,7 +419,7 @@ fn is_no_change(record: &PartitionChangeRecord) -> bool {
 
 impl Controller {
     /// Returns the directory for a broker's new replica, if it can be known in advance.
-    pub(crate) fn default_directory(&self, broker: i32) -> Uuid {
+    pub(crate) fn default_directory(&self, broker: NodeId) -> Uuid {
         match self.image.broker(broker).map(|broker| broker.directories.as_slice()) {
             None => directory::UNASSIGNED,
             Some([]) => directory::MIGRATING,

@@ -1,6 +1,7 @@
 //! AssignReplicasToDirs, which records each replica's log directory (KIP-858), and the handling of
 //! offline directories.
 
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::{BrokerImage, directory};
 use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData as WantedDirectory;
 use ottla_wire::messages::assign_replicas_to_dirs_response::{
@@ -10,11 +11,10 @@ use ottla_wire::messages::{
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerRegistrationChangeRecord,
     MetadataRecord,
 };
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 
 use super::leaders::BrokerChange;
 use crate::controller::{Controller, Outcome};
-use crate::index::PartitionKey;
 
 impl Controller {
     pub(crate) fn assign_replicas_to_dirs(&self, request: AssignReplicasToDirsRequest) -> Outcome {
@@ -25,10 +25,12 @@ impl Controller {
         if !self.metadata_version().supports_directories() {
             return refuse(ErrorCode::UnsupportedVersion);
         }
-        if let Err(refusal) = self.check_broker_epoch(request.broker_id, request.broker_epoch) {
+        if let Err(refusal) =
+            self.check_broker_epoch(NodeId(request.broker_id), BrokerEpoch(request.broker_epoch))
+        {
             return refuse(refusal.code);
         }
-        let Some(broker) = self.image.broker(request.broker_id) else {
+        let Some(broker) = self.image.broker(NodeId(request.broker_id)) else {
             return refuse(ErrorCode::BrokerIdNotRegistered);
         };
         let mut records = Vec::new();
@@ -56,7 +58,7 @@ impl Controller {
         for topic in requested.topics {
             let mut partitions = Vec::new();
             for partition in topic.partitions {
-                let key = (topic.topic_id, partition.partition_index);
+                let key = TopicIdPartition::new(topic.topic_id, partition.partition_index);
                 let outcome = self.assign_one(broker.id, key, requested.id, changed, records);
                 partitions.push(PartitionData {
                     partition_index: partition.partition_index,
@@ -71,14 +73,14 @@ impl Controller {
 
     fn assign_one(
         &self,
-        broker: i32,
-        key: PartitionKey,
+        broker: NodeId,
+        key: TopicIdPartition,
         directory: Uuid,
         changed: BrokerChange,
         records: &mut Vec<MetadataRecord>,
     ) -> Result<(), ErrorCode> {
-        let topic = self.image.topics.by_id(key.0).ok_or(ErrorCode::UnknownTopicId)?;
-        let partition = topic.partition(key.1).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let topic = self.image.topics.by_id(key.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
+        let partition = topic.partition(key.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         if !partition.replicas.contains(&broker) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
@@ -107,8 +109,8 @@ impl Controller {
             records.extend(self.follow(BrokerChange::leaving(broker.id), partitions));
         }
         records.push(MetadataRecord::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
-            broker_id: broker.id,
-            broker_epoch: broker.epoch,
+            broker_id: broker.id.0,
+            broker_epoch: broker.epoch.0,
             log_dirs: left,
             ..Default::default()
         }));

@@ -1,8 +1,8 @@
 //! ElectLeaders: preferred replicas, or unclean elections for partitions without a leader.
 
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use ottla_wire::messages::{ElectLeadersRequest, ElectLeadersResponse, MetadataRecord};
+use ottla_wire::{ErrorCode, TopicIdPartition};
 
 use super::change::Election;
 use crate::controller::{Controller, Outcome};
@@ -72,7 +72,8 @@ impl Controller {
         if is_settled {
             return Err(Refusal::plain(ErrorCode::ElectionNotNeeded));
         }
-        let mut change = self.change((topic.id, index), partition, |id| self.is_active(id));
+        let key = TopicIdPartition::new(topic.id, index);
+        let mut change = self.change(key, partition, |id| self.is_active(id));
         change.election = election;
         let record = change.build().ok_or_else(|| Refusal::plain(otherwise))?;
         Ok(MetadataRecord::PartitionChange(record))

@@ -3,20 +3,23 @@
 //! Version 2 identifies topics by ID. Version 3 adds the broker epoch of each proposed ISR member,
 //! so that a broker that has restarted in the meantime is not considered in sync (KIP-903).
 
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_metadata::{LeaderRecovery, PartitionImage, TopicImage};
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::alter_partition_request::{
     BrokerState, PartitionData as Wanted, TopicData as WantedTopic,
 };
 use ottla_wire::messages::alter_partition_response::{PartitionData, TopicData};
 use ottla_wire::messages::{AlterPartitionRequest, AlterPartitionResponse, MetadataRecord};
+use ottla_wire::{ErrorCode, TopicIdPartition};
 
 use super::change::{Election, NO_LEADER_CHANGE};
 use crate::controller::{Controller, Outcome};
 
 impl Controller {
     pub(crate) fn alter_partition(&self, request: AlterPartitionRequest, version: i16) -> Outcome {
-        if let Err(refusal) = self.check_broker_epoch(request.broker_id, request.broker_epoch) {
+        if let Err(refusal) =
+            self.check_broker_epoch(NodeId(request.broker_id), BrokerEpoch(request.broker_epoch))
+        {
             let error_code = refusal.code.code();
             return Outcome::answer(AlterPartitionResponse { error_code, ..Default::default() });
         }
@@ -24,14 +27,14 @@ impl Controller {
         let topics = request
             .topics
             .into_iter()
-            .map(|topic| self.alter_topic(request.broker_id, topic, version, &mut records))
+            .map(|topic| self.alter_topic(NodeId(request.broker_id), topic, version, &mut records))
             .collect();
         Outcome::new(records, AlterPartitionResponse { topics, ..Default::default() })
     }
 
     fn alter_topic(
         &self,
-        broker: i32,
+        broker: NodeId,
         requested: WantedTopic,
         version: i16,
         records: &mut Vec<MetadataRecord>,
@@ -55,7 +58,7 @@ impl Controller {
     /// Appends the change record and returns the partition's new state.
     fn alter_isr(
         &self,
-        broker: i32,
+        broker: NodeId,
         topic: &TopicImage,
         requested: &Wanted,
         records: &mut Vec<MetadataRecord>,
@@ -63,7 +66,8 @@ impl Controller {
         let index = requested.partition_index;
         let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let recovery = self.check(broker, partition, requested)?;
-        let mut change = self.change((topic.id, index), partition, |id| self.is_active(id));
+        let key = TopicIdPartition::new(topic.id, index);
+        let mut change = self.change(key, partition, |id| self.is_active(id));
         if self.unclean_election_enabled(&topic.name) {
             change.election = Election::Unclean;
         }
@@ -74,7 +78,7 @@ impl Controller {
         altered.merge(&record);
         let leader = record.leader;
         records.push(MetadataRecord::PartitionChange(record));
-        if leader != broker && leader != NO_LEADER_CHANGE {
+        if NodeId(leader) != broker && leader != NO_LEADER_CHANGE {
             // The new ISR completed a reassignment that removed the leader. The record is still
             // written, and the error makes the broker wait for the new metadata.
             return Err(ErrorCode::NewLeaderElected);
@@ -84,23 +88,23 @@ impl Controller {
 
     fn check(
         &self,
-        broker: i32,
+        broker: NodeId,
         partition: &PartitionImage,
         requested: &Wanted,
     ) -> Result<LeaderRecovery, ErrorCode> {
         // A newer epoch means that another controller is active.
-        if requested.leader_epoch > partition.leader_epoch
-            || requested.partition_epoch > partition.partition_epoch
+        if LeaderEpoch(requested.leader_epoch) > partition.leader_epoch
+            || PartitionEpoch(requested.partition_epoch) > partition.partition_epoch
         {
             return Err(ErrorCode::NotController);
         }
-        if requested.leader_epoch < partition.leader_epoch {
+        if LeaderEpoch(requested.leader_epoch) < partition.leader_epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
         if broker != partition.leader {
             return Err(ErrorCode::InvalidRequest);
         }
-        if requested.partition_epoch < partition.partition_epoch {
+        if PartitionEpoch(requested.partition_epoch) < partition.partition_epoch {
             return Err(ErrorCode::InvalidUpdateVersion);
         }
         let isr = broker_ids(requested);
@@ -126,14 +130,15 @@ impl Controller {
     /// Returns true for an active broker whose epoch matches. Versions without broker epochs use
     /// -1, which always matches.
     fn is_eligible(&self, state: &BrokerState) -> bool {
-        self.image.broker(state.broker_id).is_some_and(|broker| {
-            broker.is_active() && (state.broker_epoch == -1 || state.broker_epoch == broker.epoch)
+        self.image.broker(NodeId(state.broker_id)).is_some_and(|broker| {
+            let epoch = BrokerEpoch(state.broker_epoch);
+            broker.is_active() && (epoch == BrokerEpoch::NONE || epoch == broker.epoch)
         })
     }
 }
 
-fn broker_ids(requested: &Wanted) -> Vec<i32> {
-    requested.new_isr_with_epochs.iter().map(|state| state.broker_id).collect()
+fn broker_ids(requested: &Wanted) -> Vec<NodeId> {
+    requested.new_isr_with_epochs.iter().map(|state| NodeId(state.broker_id)).collect()
 }
 
 fn without_epochs(isr: &[i32]) -> Vec<BrokerState> {
@@ -159,11 +164,11 @@ fn accepted(index: i32, partition: &PartitionImage) -> PartitionData {
     PartitionData {
         partition_index: index,
         error_code: ErrorCode::None.code(),
-        leader_id: partition.leader,
-        leader_epoch: partition.leader_epoch,
-        isr: partition.isr.clone(),
+        leader_id: partition.leader.0,
+        leader_epoch: partition.leader_epoch.0,
+        isr: NodeId::to_wire(&partition.isr),
         leader_recovery_state: partition.leader_recovery.code(),
-        partition_epoch: partition.partition_epoch,
+        partition_epoch: partition.partition_epoch.0,
         ..Default::default()
     }
 }

@@ -1,17 +1,18 @@
 //! Updates leaders and ISRs when a broker's availability changes, and runs the periodic leader
 //! elections.
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::resolve;
 use ottla_metadata::config::topic;
 use ottla_metadata::version::ELR_VERSION;
 use ottla_metadata::{NO_LEADER, PartitionImage, TopicImage};
 use ottla_state_machine::{Decision, Millis};
-use ottla_wire::Uuid;
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::MetadataRecord;
+use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::change::{Election, PartitionChange};
 use crate::controller::{Controller, Touch};
-use crate::index::PartitionKey;
 
 /// Limits on the elections performed and the partitions examined in one step. The next step resumes
 /// immediately.
@@ -21,13 +22,13 @@ pub(super) const SCANNED_PER_STEP_MAX: usize = 5_000;
 /// When a partition scan, or its next step, is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScanDue {
-    pub(crate) at: Millis,
+    pub(crate) at: MonotonicMillis,
     /// The last partition of the previous step, or `None` at the start of a scan.
-    after: Option<PartitionKey>,
+    after: Option<TopicIdPartition>,
 }
 
 impl ScanDue {
-    pub(crate) fn first(at: Millis) -> Self {
+    pub(crate) fn first(at: MonotonicMillis) -> Self {
         Self { at, after: None }
     }
 }
@@ -63,17 +64,17 @@ impl<'a> LastTopic<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BrokerChange {
     /// A broker that may no longer lead and leaves every ISR.
-    pub leaving: i32,
+    pub leaving: NodeId,
     /// A broker that may lead, although the image still shows it as fenced.
-    pub coming: i32,
+    pub coming: NodeId,
     /// A broker that may have lost records and leaves every ISR and ELR.
-    pub unclean: i32,
+    pub unclean: NodeId,
 }
 
 impl BrokerChange {
     pub const NONE: Self = Self { leaving: NO_LEADER, coming: NO_LEADER, unclean: NO_LEADER };
 
-    pub fn leaving(broker: i32) -> Self {
+    pub fn leaving(broker: NodeId) -> Self {
         Self { leaving: broker, ..Self::NONE }
     }
 }
@@ -83,7 +84,7 @@ impl Controller {
     pub(crate) fn follow(
         &self,
         changed: BrokerChange,
-        partitions: impl Iterator<Item = PartitionKey>,
+        partitions: impl Iterator<Item = TopicIdPartition>,
     ) -> Vec<MetadataRecord> {
         self.following(changed, partitions).collect()
     }
@@ -92,12 +93,12 @@ impl Controller {
     pub(crate) fn following(
         &self,
         changed: BrokerChange,
-        partitions: impl Iterator<Item = PartitionKey>,
+        partitions: impl Iterator<Item = TopicIdPartition>,
     ) -> impl Iterator<Item = MetadataRecord> {
         let mut last = LastTopic::default();
         partitions.filter_map(move |key| {
-            let (topic, rules) = last.of(self, key.0)?;
-            let change = self.change_after(changed, rules, key, topic.partition(key.1)?);
+            let (topic, rules) = last.of(self, key.topic_id)?;
+            let change = self.change_after(changed, rules, key, topic.partition(key.partition)?);
             change.build().map(MetadataRecord::PartitionChange)
         })
     }
@@ -107,10 +108,10 @@ impl Controller {
         &'a self,
         changed: BrokerChange,
         rules: ElectionRules,
-        key: PartitionKey,
+        key: TopicIdPartition,
         partition: &'a PartitionImage,
     ) -> PartitionChange<'a> {
-        let may_lead = move |replica: i32| {
+        let may_lead = move |replica: NodeId| {
             replica != changed.leaving
                 && replica != changed.unclean
                 && (replica == changed.coming || self.is_active(replica))
@@ -127,7 +128,7 @@ impl Controller {
     }
 
     /// Returns true if a broker is registered, unfenced and not in controlled shutdown.
-    pub(crate) fn is_active(&self, broker: i32) -> bool {
+    pub(crate) fn is_active(&self, broker: NodeId) -> bool {
         self.image.broker(broker).is_some_and(|broker| broker.is_active())
     }
 
@@ -160,12 +161,12 @@ impl Controller {
     }
 
     /// Runs preferred leader elections every `leader.imbalance.check.interval.seconds`.
-    pub(crate) fn balance_leaders(&self, now: Millis) -> Decision<Self> {
+    pub(crate) fn balance_leaders(&self, now: MonotonicMillis) -> Decision<Self> {
         let Some(due) = self.balance_due.filter(|due| due.at <= now) else {
             return Decision::nothing();
         };
         let partitions = self.index.imbalanced(due.after);
-        let change = |key: PartitionKey, rules: ElectionRules, partition| {
+        let change = |key: TopicIdPartition, rules: ElectionRules, partition| {
             Some(self.election(Election::Preferred, key, rules, partition))
         };
         let (records, next) = self.change_where(partitions, change, now);
@@ -175,11 +176,11 @@ impl Controller {
 
     /// Runs unclean leader elections for topics that allow them, every
     /// `unclean.leader.election.interval.ms`.
-    pub(crate) fn elect_unclean_leaders(&self, now: Millis) -> Decision<Self> {
+    pub(crate) fn elect_unclean_leaders(&self, now: MonotonicMillis) -> Decision<Self> {
         let Some(due) = self.unclean_election_due.filter(|due| due.at <= now) else {
             return Decision::nothing();
         };
-        let change = |key: PartitionKey, rules: ElectionRules, partition| {
+        let change = |key: TopicIdPartition, rules: ElectionRules, partition| {
             rules.allows_unclean.then(|| self.election(Election::Unclean, key, rules, partition))
         };
         let (records, next) = self.change_where(self.index.leaderless(due.after), change, now);
@@ -189,7 +190,7 @@ impl Controller {
     }
 
     /// Runs the next step of the elections started by [`Controller::elect_missing`].
-    pub(crate) fn elect_missing_leaders(&self, now: Millis) -> Decision<Self> {
+    pub(crate) fn elect_missing_leaders(&self, now: MonotonicMillis) -> Decision<Self> {
         let after = self.missing_leaders_due.and_then(|due| due.after);
         let (records, next) = self.elect_missing(BrokerChange::NONE, after, now);
         Decision { records, touches: vec![Touch::MissingLeadersDue(next)], ..Decision::nothing() }
@@ -200,10 +201,10 @@ impl Controller {
     pub(crate) fn elect_missing(
         &self,
         changed: BrokerChange,
-        after: Option<PartitionKey>,
-        now: Millis,
+        after: Option<TopicIdPartition>,
+        now: MonotonicMillis,
     ) -> (Vec<MetadataRecord>, Option<ScanDue>) {
-        let change = |key: PartitionKey, rules: ElectionRules, partition| {
+        let change = |key: TopicIdPartition, rules: ElectionRules, partition| {
             Some(self.change_after(changed, rules, key, partition))
         };
         self.change_where(self.index.leaderless(after), change, now)
@@ -212,7 +213,7 @@ impl Controller {
     fn election<'a>(
         &'a self,
         election: Election,
-        key: PartitionKey,
+        key: TopicIdPartition,
         rules: ElectionRules,
         partition: &'a PartitionImage,
     ) -> PartitionChange<'a> {
@@ -226,15 +227,19 @@ impl Controller {
     /// when the next step is due, unless the scan is complete.
     fn change_where<'a>(
         &'a self,
-        partitions: impl Iterator<Item = PartitionKey>,
-        change: impl Fn(PartitionKey, ElectionRules, &'a PartitionImage) -> Option<PartitionChange<'a>>,
-        now: Millis,
+        partitions: impl Iterator<Item = TopicIdPartition>,
+        change: impl Fn(
+            TopicIdPartition,
+            ElectionRules,
+            &'a PartitionImage,
+        ) -> Option<PartitionChange<'a>>,
+        now: MonotonicMillis,
     ) -> (Vec<MetadataRecord>, Option<ScanDue>) {
         let mut records = Vec::new();
         let mut last = LastTopic::default();
-        let mut elect = |key: PartitionKey| {
-            let (topic, rules) = last.of(self, key.0)?;
-            let change = change(key, rules, topic.partition(key.1)?)?;
+        let mut elect = |key: TopicIdPartition| {
+            let (topic, rules) = last.of(self, key.topic_id)?;
+            let change = change(key, rules, topic.partition(key.partition)?)?;
             change.build().map(MetadataRecord::PartitionChange)
         };
         for (looks, key) in (1..).zip(partitions) {

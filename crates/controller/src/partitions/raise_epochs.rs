@@ -3,6 +3,7 @@
 //! The node asks for it with an AlterPartition in [`RAISE_EPOCHS_VERSION`]. For each partition the request has the new
 //! leader epoch, and the partition epoch on which the node based its decision.
 
+use ottla_ids::{LeaderEpoch, PartitionEpoch};
 use ottla_metadata::PartitionImage;
 use ottla_wire::messages::alter_partition_request::PartitionData;
 use ottla_wire::messages::alter_partition_response::TopicData;
@@ -46,15 +47,15 @@ impl Controller {
             .image
             .partition(topic_id, requested.partition_index)
             .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        if requested.partition_epoch != partition.partition_epoch {
+        if PartitionEpoch(requested.partition_epoch) != partition.partition_epoch {
             return Err(ErrorCode::InvalidUpdateVersion);
         }
-        if requested.leader_epoch <= partition.leader_epoch {
+        if LeaderEpoch(requested.leader_epoch) <= partition.leader_epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
         Ok(PartitionImage {
-            leader_epoch: requested.leader_epoch,
-            partition_epoch: partition.partition_epoch.wrapping_add(1),
+            leader_epoch: LeaderEpoch(requested.leader_epoch),
+            partition_epoch: PartitionEpoch(partition.partition_epoch.0.wrapping_add(1)),
             ..PartitionImage::clone(partition)
         })
     }
@@ -82,8 +83,11 @@ mod tests {
     fn only_the_epochs_change_and_only_upwards_from_the_state_that_was_seen() {
         let mut lab = TestController::with_store(&[1, 2], true);
         lab.topic("t", &[&[1, 2]]);
-        let raised =
-            PartitionImage { leader_epoch: 1_004, partition_epoch: 1, ..lab.partition("t", 0) };
+        let raised = PartitionImage {
+            leader_epoch: LeaderEpoch(1_004),
+            partition_epoch: PartitionEpoch(1),
+            ..lab.partition("t", 0)
+        };
         assert_eq!(raise(&mut lab, 1_004, 0), raised);
         assert_eq!(raise(&mut lab, 2_000, 0), raised);
         assert_eq!(raise(&mut lab, 7, 1), raised);

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::NodeId;
 use ottla_metadata::{PartitionImage, TopicImage};
 use ottla_wire::messages::alter_partition_reassignments_request::ReassignablePartition;
 use ottla_wire::messages::alter_partition_reassignments_response::{
@@ -19,7 +20,7 @@ use ottla_wire::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, MetadataRecord,
     PartitionChangeRecord,
 };
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 
 use super::change::Election;
 use crate::controller::{Controller, Outcome, RECORDS_PER_REQUEST_MAX};
@@ -84,7 +85,10 @@ impl Controller {
             .ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
         match &target.replicas {
             None => self.cancel_reassignment(topic, index, partition),
-            Some(replicas) => self.begin(topic, index, partition, replicas, allow_factor_change),
+            Some(replicas) => {
+                let replicas: Vec<_> = NodeId::from_wire(replicas);
+                self.begin(topic, index, partition, &replicas, allow_factor_change)
+            }
         }
     }
 
@@ -98,7 +102,7 @@ impl Controller {
             return Err(Refusal::silent(ErrorCode::NoReassignmentInProgress));
         }
         let invalid = |message: String| Refusal::new(ErrorCode::InvalidReplicaAssignment, message);
-        let keep = |ids: &[i32]| -> Vec<i32> {
+        let keep = |ids: &[NodeId]| -> Vec<NodeId> {
             ids.iter().copied().filter(|id| !partition.adding.contains(id)).collect()
         };
         let mut isr = keep(&partition.isr);
@@ -119,7 +123,8 @@ impl Controller {
             }
             isr = vec![first];
         }
-        let mut change = self.change((topic.id, index), partition, |id| self.is_active(id));
+        let key = TopicIdPartition::new(topic.id, index);
+        let mut change = self.change(key, partition, |id| self.is_active(id));
         if unclean_allowed {
             change.election = Election::Unclean;
         }
@@ -135,21 +140,23 @@ impl Controller {
         topic: &TopicImage,
         index: i32,
         partition: &PartitionImage,
-        target: &[i32],
+        target: &[NodeId],
         allow_factor_change: bool,
     ) -> Result<Option<PartitionChangeRecord>, Refusal> {
         validate_manual(&self.image, target, None)?;
         if !allow_factor_change {
             check_factor(partition, target)?;
         }
-        let difference = |of: &[i32], other: &[i32]| -> Vec<i32> {
-            let mut ids: Vec<i32> = of.iter().copied().filter(|id| !other.contains(id)).collect();
+        let difference = |of: &[NodeId], other: &[NodeId]| -> Vec<NodeId> {
+            let mut ids: Vec<NodeId> =
+                of.iter().copied().filter(|id| !other.contains(id)).collect();
             ids.sort_unstable();
             ids
         };
         let removing = difference(&partition.replicas, target);
         let adding = difference(target, &partition.replicas);
-        let mut change = self.change((topic.id, index), partition, |id| self.is_active(id));
+        let key = TopicIdPartition::new(topic.id, index);
+        let mut change = self.change(key, partition, |id| self.is_active(id));
         change.replicas = [target, &removing].concat();
         // A replica that an earlier reassignment was removing stays if the new target has it.
         change.removing = removing;
@@ -163,8 +170,8 @@ impl Controller {
         let mut open: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
         match request.topics {
             None => {
-                for (topic, partition) in &self.index.reassigning {
-                    open.entry(*topic).or_default().push(*partition);
+                for TopicIdPartition { topic_id, partition } in &self.index.reassigning {
+                    open.entry(*topic_id).or_default().push(*partition);
                 }
             }
             Some(topics) => {
@@ -192,9 +199,9 @@ impl Controller {
                 let partition = topic.partition(*index)?;
                 partition.is_reassigning().then(|| OngoingPartitionReassignment {
                     partition_index: *index,
-                    replicas: partition.replicas.clone(),
-                    adding_replicas: partition.adding.clone(),
-                    removing_replicas: partition.removing.clone(),
+                    replicas: NodeId::to_wire(&partition.replicas),
+                    adding_replicas: NodeId::to_wire(&partition.adding),
+                    removing_replicas: NodeId::to_wire(&partition.removing),
                     ..Default::default()
                 })
             })
@@ -210,7 +217,7 @@ impl Controller {
 
 /// Rejects a change of the replication factor. Replicas that an ongoing reassignment is removing
 /// are not counted.
-fn check_factor(partition: &PartitionImage, target: &[i32]) -> Result<(), Refusal> {
+fn check_factor(partition: &PartitionImage, target: &[NodeId]) -> Result<(), Refusal> {
     let current = partition.replicas.iter().filter(|id| !partition.removing.contains(id)).count();
     if current == target.len() {
         return Ok(());

@@ -12,19 +12,19 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::config::tiering::is_diskless;
 use ottla_metadata::{BrokerImage, LeaderRecovery, PartitionImage, directory};
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::alter_partition_request::PartitionData as Wanted;
 use ottla_wire::messages::alter_partition_response::TopicData;
 use ottla_wire::messages::{
     AlterPartitionRequest, AlterPartitionResponse, MetadataRecord, PartitionChangeRecord,
 };
+use ottla_wire::{ErrorCode, TopicIdPartition};
 
 use super::change::Election;
 use super::isr::answer;
 use crate::controller::{Controller, Outcome};
-use crate::index::PartitionKey;
 
 /// The internal AlterPartition version that requests failovers. It is never accepted over the
 /// network.
@@ -45,9 +45,9 @@ pub const TAKE_OVER_VERSION: i16 = -1;
 /// RECOVERING by itself proves nothing, because a leader that returns from a crash is also in that
 /// state.
 #[must_use]
-pub fn is_whole_in_store(partition: &PartitionImage, claimed_epoch: i32) -> bool {
+pub fn is_whole_in_store(partition: &PartitionImage, claimed_epoch: LeaderEpoch) -> bool {
     let is_recovering = partition.leader_recovery == LeaderRecovery::Recovering;
-    let begun_since = partition.leader_epoch.wrapping_sub(claimed_epoch);
+    let begun_since = partition.leader_epoch.0.wrapping_sub(claimed_epoch.0);
     !partition.has_leader() && (begun_since == 1 || (matches!(begun_since, 2 | 3) && is_recovering))
 }
 
@@ -70,7 +70,7 @@ enum Standing {
 }
 
 /// Number of diskless partitions that each broker leads.
-type Load = BTreeMap<i32, usize>;
+type Load = BTreeMap<NodeId, usize>;
 
 impl Controller {
     pub(crate) fn take_over(&self, request: AlterPartitionRequest) -> Outcome {
@@ -82,7 +82,7 @@ impl Controller {
         let mut topics = Vec::new();
         for topic in request.topics {
             let partitions = topic.partitions.iter().map(|wanted| {
-                let key = (topic.topic_id, wanted.partition_index);
+                let key = TopicIdPartition::new(topic.topic_id, wanted.partition_index);
                 let outcome =
                     self.fail_over_partition(key, wanted, &load).map(|(record, given)| {
                         *load.entry(given.leader).or_default() += 1;
@@ -100,16 +100,16 @@ impl Controller {
     /// Fails over one partition. Returns the change record and the partition's new state.
     fn fail_over_partition(
         &self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         wanted: &Wanted,
         load: &Load,
     ) -> Result<(PartitionChangeRecord, PartitionImage), ErrorCode> {
-        let topic = self.image.topics.by_id(key.0).ok_or(ErrorCode::UnknownTopicId)?;
-        let partition = topic.partition(key.1).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let topic = self.image.topics.by_id(key.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
+        let partition = topic.partition(key.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         if !self.image.configs.topic(&topic.name).is_some_and(|own| is_diskless(own)) {
             return Err(ErrorCode::InvalidRequest);
         }
-        if partition.leader_epoch != wanted.leader_epoch {
+        if partition.leader_epoch != LeaderEpoch(wanted.leader_epoch) {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
         if partition.has_leader() {
@@ -145,7 +145,7 @@ impl Controller {
     /// Picks the replica that the new leader replaces, unless it is already a replica. Reassignment
     /// targets are kept if possible. A replica in the new leader's rack is preferred, so that the
     /// partition still spans as many racks.
-    fn replaced_by(&self, taker: &BrokerImage, partition: &PartitionImage) -> Option<i32> {
+    fn replaced_by(&self, taker: &BrokerImage, partition: &PartitionImage) -> Option<NodeId> {
         if partition.replicas.contains(&taker.id) {
             return None;
         }

@@ -1,3 +1,4 @@
+use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_metadata::version::ELR_VERSION;
 use ottla_metadata::{LeaderRecovery, NO_LEADER, directory};
 use ottla_wire::messages::alter_partition_reassignments_request::{
@@ -22,8 +23,8 @@ pub(super) fn wanted(lab: &TestController, isr: &[i32]) -> PartitionData {
     let partition = lab.partition("t", 0);
     PartitionData {
         partition_index: 0,
-        leader_epoch: partition.leader_epoch,
-        partition_epoch: partition.partition_epoch,
+        leader_epoch: partition.leader_epoch.0,
+        partition_epoch: partition.partition_epoch.0,
         new_isr_with_epochs: isr.iter().map(|id| state(lab, *id)).collect(),
         leader_recovery_state: 0,
         ..Default::default()
@@ -89,7 +90,7 @@ pub(super) fn silence(lab: &mut TestController, broker: i32, others: &[i32]) {
     for other in others {
         lab.heartbeat(*other, false);
     }
-    while lab.controller.is_active(broker) {
+    while lab.controller.is_active(NodeId(broker)) {
         lab.expire();
     }
 }
@@ -101,8 +102,8 @@ fn leaders_shrink_and_grow_their_in_sync_sets() {
     for isr in [&[1, 2][..], &[1], &[1, 2, 3]] {
         let request = wanted(&lab, isr);
         assert_eq!(alter(&mut lab, 1, request), (0, isr.to_vec()));
-        assert_eq!(lab.partition("t", 0).isr, isr);
-        assert_eq!(lab.partition("t", 0).leader_epoch, 0);
+        assert_eq!(NodeId::to_wire(&lab.partition("t", 0).isr), isr);
+        assert_eq!(lab.partition("t", 0).leader_epoch, LeaderEpoch(0));
     }
 }
 
@@ -128,7 +129,7 @@ fn invalid_in_sync_sets_are_refused() {
         spoil(&mut request);
         assert_eq!(alter(&mut lab, broker, request).0, code.code(), "{code}");
     }
-    assert_eq!(lab.partition("t", 0).partition_epoch, 0);
+    assert_eq!(lab.partition("t", 0).partition_epoch, PartitionEpoch(0));
 }
 
 #[test]
@@ -137,7 +138,10 @@ fn reassignments_complete_once_new_replicas_are_in_sync() {
     lab.topic("t", &[&[1, 2]]);
     assert_eq!(reassign(&mut lab, Some(&[3, 2])), (0, None));
     let open = lab.partition("t", 0);
-    assert_eq!((open.replicas, open.adding, open.removing), (vec![3, 2, 1], vec![3], vec![1]));
+    assert_eq!(
+        (open.replicas, open.adding, open.removing),
+        (vec![NodeId(3), NodeId(2), NodeId(1)], vec![NodeId(3)], vec![NodeId(1)])
+    );
     let request = ListPartitionReassignmentsRequest::default();
     let request = ListPartitionReassignmentsRequest { topics: None, ..request };
     let ResponseBody::ListPartitionReassignments(list) = lab.call(request, 0).1 else { panic!() };
@@ -146,7 +150,7 @@ fn reassignments_complete_once_new_replicas_are_in_sync() {
     let request = wanted(&lab, &[1, 2, 3]);
     assert_eq!(alter(&mut lab, 1, request).0, ErrorCode::NewLeaderElected.code());
     let done = lab.partition("t", 0);
-    assert_eq!((done.replicas.as_slice(), done.leader), (&[3, 2][..], 3));
+    assert_eq!((done.replicas.as_slice(), done.leader), (&[NodeId(3), NodeId(2)][..], NodeId(3)));
     assert!(!done.is_reassigning());
 }
 
@@ -158,7 +162,10 @@ fn cancelled_reassignments_restore_the_replicas() {
     reassign(&mut lab, Some(&[3, 2]));
     assert_eq!(reassign(&mut lab, None), (0, None));
     let partition = lab.partition("t", 0);
-    assert_eq!((partition.replicas.as_slice(), partition.leader), (&[2, 1][..], 1));
+    assert_eq!(
+        (partition.replicas.as_slice(), partition.leader),
+        (&[NodeId(2), NodeId(1)][..], NodeId(1))
+    );
     assert!(!partition.is_reassigning());
     assert_eq!(partition.directories.len(), 2);
 }
@@ -171,7 +178,7 @@ fn preferred_leaders_are_elected_on_request_and_periodically() {
     assert_eq!(elect(&mut lab, 0, "t"), settled);
     assert_eq!(elect(&mut lab, 0, "nn"), (3, Some("No such topic as nn".to_owned())));
     silence(&mut lab, 1, &[2]);
-    assert_eq!(lab.partition("t", 0).leader, 2);
+    assert_eq!(lab.partition("t", 0).leader, NodeId(2));
     assert_eq!(elect(&mut lab, 0, "t").0, ErrorCode::PreferredLeaderNotAvailable.code());
     lab.heartbeat(1, false);
     let request = wanted(&lab, &[2, 1]);
@@ -183,7 +190,7 @@ fn preferred_leaders_are_elected_on_request_and_periodically() {
         lab.heartbeat(2, false);
         lab.expire();
     }
-    assert_eq!(lab.partition("t", 0).leader, 1);
+    assert_eq!(lab.partition("t", 0).leader, NodeId(1));
 }
 
 #[test]
@@ -205,7 +212,7 @@ fn unknown_election_type_without_partitions_is_not_an_error() {
 
 #[test]
 fn unclean_elections_need_the_topics_consent() {
-    for (enabled, leader) in [("false", NO_LEADER), ("true", 2)] {
+    for (enabled, leader) in [("false", NO_LEADER), ("true", NodeId(2))] {
         let mut lab = TestController::with_brokers(&[1, 2]);
         lab.topic("t", &[&[1, 2]]);
         lab.set_topic_config("t", "unclean.leader.election.enable", enabled);
@@ -214,8 +221,8 @@ fn unclean_elections_need_the_topics_consent() {
         silence(&mut lab, 1, &[2]);
         let partition = lab.partition("t", 0);
         assert_eq!(partition.leader, leader, "{enabled}");
-        if leader == 2 {
-            assert_eq!(partition.isr, [2]);
+        if leader == NodeId(2) {
+            assert_eq!(partition.isr, [NodeId(2)]);
             assert_eq!(partition.leader_recovery, LeaderRecovery::Recovering);
         }
     }
@@ -237,7 +244,7 @@ fn periodic_elections_continue_past_partitions_without_their_preferred_leader() 
     lab.heartbeat(2, false);
     let steps = (1..=3).find(|_| {
         lab.expire();
-        lab.partition("t", 0).leader == 2
+        lab.partition("t", 0).leader == NodeId(2)
     });
     assert!(steps.is_some_and(|steps| steps <= 2), "{steps:?}");
 }
@@ -249,16 +256,19 @@ fn replicas_stay_eligible_below_min_insync_replicas() {
     lab.set_topic_config("t", "min.insync.replicas", "2");
     silence(&mut lab, 2, &[1]);
     let partition = lab.partition("t", 0);
-    assert_eq!((partition.isr.as_slice(), partition.elr.as_slice()), (&[1][..], &[2][..]));
+    assert_eq!(
+        (partition.isr.as_slice(), partition.elr.as_slice()),
+        (&[NodeId(1)][..], &[NodeId(2)][..])
+    );
     silence(&mut lab, 1, &[]);
     let partition = lab.partition("t", 0);
-    assert_eq!((partition.leader, partition.elr), (NO_LEADER, vec![1, 2]));
+    assert_eq!((partition.leader, partition.elr), (NO_LEADER, vec![NodeId(1), NodeId(2)]));
     // The eligible replica's broker comes back first and leads, without loss.
     lab.heartbeat(2, false);
     let partition = lab.partition("t", 0);
-    assert_eq!((partition.leader, partition.isr.as_slice()), (2, &[2][..]));
+    assert_eq!((partition.leader, partition.isr.as_slice()), (NodeId(2), &[NodeId(2)][..]));
     assert_eq!(partition.leader_recovery, LeaderRecovery::Recovered);
-    assert_eq!(partition.elr, [1]);
+    assert_eq!(partition.elr, [NodeId(1)]);
 }
 
 /// A broker reports the directory of its replica of `t-0`.
@@ -289,7 +299,10 @@ fn lab_with_eligible_replica() -> TestController {
     lab.topic("t", &[&[1, 2]]);
     lab.set_topic_config("t", "min.insync.replicas", "2");
     lab.heartbeat(2, true);
-    assert_eq!((lab.partition("t", 0).isr, lab.partition("t", 0).elr), (vec![1], vec![2]));
+    assert_eq!(
+        (lab.partition("t", 0).isr, lab.partition("t", 0).elr),
+        (vec![NodeId(1)], vec![NodeId(2)])
+    );
     lab
 }
 
@@ -303,9 +316,12 @@ fn unregistered_brokers_are_not_eligible_when_they_come_back() {
     assert!(lab.partition("t", 0).elr.is_empty());
     lab.heartbeat(2, false);
     silence(&mut lab, 1, &[2]);
-    assert_eq!((lab.partition("t", 0).leader, lab.partition("t", 0).elr), (NO_LEADER, vec![1]));
+    assert_eq!(
+        (lab.partition("t", 0).leader, lab.partition("t", 0).elr),
+        (NO_LEADER, vec![NodeId(1)])
+    );
     lab.heartbeat(1, false);
-    assert_eq!(lab.partition("t", 0).leader, 1);
+    assert_eq!(lab.partition("t", 0).leader, NodeId(1));
 }
 
 #[test]
@@ -313,7 +329,7 @@ fn replicas_without_their_log_are_not_eligible() {
     let mut lab = lab_with_eligible_replica();
     let epoch = lab.epoch(2);
     assert_eq!(lab.register(2, 9, epoch), 0);
-    assert_eq!(lab.partition("t", 0).elr, [2], "the shutdown was clean");
+    assert_eq!(lab.partition("t", 0).elr, [NodeId(2)], "the shutdown was clean");
     assign(&mut lab, 2, directory::LOST);
     assert!(lab.partition("t", 0).elr.is_empty());
     lab.heartbeat(2, false);
@@ -321,7 +337,7 @@ fn replicas_without_their_log_are_not_eligible() {
     silence(&mut lab, 1, &[2]);
     assert_eq!(lab.partition("t", 0).leader, NO_LEADER);
     lab.heartbeat(1, false);
-    assert_eq!(lab.partition("t", 0).leader, 1);
+    assert_eq!(lab.partition("t", 0).leader, NodeId(1));
 }
 
 #[test]
@@ -337,7 +353,10 @@ fn any_replica_leads_when_all_have_lost_their_log() {
     }
     // Broker 1 was the last one in sync, and does not come back.
     lab.heartbeat(2, false);
-    assert_eq!((lab.partition("t", 0).leader, lab.partition("t", 0).isr), (2, vec![2]));
+    assert_eq!(
+        (lab.partition("t", 0).leader, lab.partition("t", 0).isr),
+        (NodeId(2), vec![NodeId(2)])
+    );
 }
 
 /// A broker deletes the log of a removed replica.
@@ -348,13 +367,13 @@ fn removed_replicas_are_not_eligible_when_they_are_added_again() {
     lab.set_topic_config("t", "min.insync.replicas", "3");
     silence(&mut lab, 4, &[1, 2, 3]);
     silence(&mut lab, 2, &[1, 3]);
-    assert_eq!(lab.partition("t", 0).elr, [2, 4]);
+    assert_eq!(lab.partition("t", 0).elr, [2, 4].map(NodeId));
     reassign(&mut lab, Some(&[1, 2, 3]));
     let request = wanted(&lab, &[1, 3]);
     assert_eq!(alter(&mut lab, 1, request).0, 0);
     assert_eq!(
         (lab.partition("t", 0).replicas, lab.partition("t", 0).elr),
-        (vec![1, 2, 3], vec![2])
+        (vec![NodeId(1), NodeId(2), NodeId(3)], vec![NodeId(2)])
     );
 }
 
@@ -373,13 +392,16 @@ fn last_replica_in_sync_is_the_last_known_leader() {
     };
     set_level(&mut lab, 0, 2);
     silence(&mut lab, 1, &[]);
-    assert_eq!((lab.partition("t", 0).leader, lab.partition("t", 0).isr), (NO_LEADER, vec![1]));
+    assert_eq!(
+        (lab.partition("t", 0).leader, lab.partition("t", 0).isr),
+        (NO_LEADER, vec![NodeId(1)])
+    );
     set_level(&mut lab, 1, 1);
     assert_eq!(lab.register(1, 9, -1), 0);
     let partition = lab.partition("t", 0);
-    assert_eq!((partition.isr, partition.last_known_elr), (vec![], vec![1]));
+    assert_eq!((partition.isr, partition.last_known_elr), (vec![], vec![NodeId(1)]));
     lab.heartbeat(1, false);
-    assert_eq!(lab.partition("t", 0).leader, 1);
+    assert_eq!(lab.partition("t", 0).leader, NodeId(1));
 }
 
 #[test]

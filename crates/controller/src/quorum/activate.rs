@@ -7,6 +7,7 @@
 use ottla_metadata::version::{ELR_VERSION, METADATA_VERSION};
 use ottla_metadata::{MetadataVersion, ResourceType};
 use ottla_state_machine::{Decision, Millis, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{
     AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord,
     FeatureLevelRecord, MetadataRecord, NoOpRecord,
@@ -18,7 +19,7 @@ use crate::partitions::leaders::ScanDue;
 use crate::request::Response;
 
 impl Controller {
-    pub(crate) fn activate(&self, token: Token, now: Millis) -> Decision<Self> {
+    pub(crate) fn activate(&self, token: Token, now: MonotonicMillis) -> Decision<Self> {
         let mut decision = Decision::answer(token, Response::Activated);
         if self.is_in_transaction() {
             decision.records.push(MetadataRecord::AbortTransaction(AbortTransactionRecord {
@@ -30,8 +31,7 @@ impl Controller {
             decision.records.extend(self.first_records());
         }
         for broker in self.image.brokers.values().filter(|broker| !broker.fenced) {
-            let (broker, epoch) = (broker.id, broker.epoch);
-            let assumed = SessionTouch::Assumed { broker, epoch, at: now };
+            let assumed = SessionTouch::Assumed { broker: broker.id, epoch: broker.epoch, at: now };
             decision.touches.push(Touch::Session(assumed));
         }
         if self.settings.server.flag("auto.leader.rebalance.enable") {
@@ -53,7 +53,7 @@ impl Controller {
 
     /// Writes a no-op record every `metadata.max.idle.interval.ms` to show followers that the
     /// controller is alive. Zero disables this.
-    pub(crate) fn write_no_op(&self, now: Millis) -> Decision<Self> {
+    pub(crate) fn write_no_op(&self, now: MonotonicMillis) -> Decision<Self> {
         let mut decision = Decision::nothing();
         if let Some(interval) = self.no_op_interval_ms()
             && self.no_op_due.is_some_and(|at| at <= now)

@@ -1,6 +1,7 @@
 //! ControllerRegistration records a controller's listeners and supported feature levels.
 //! UnregisterController removes a controller that has left the cluster.
 
+use ottla_ids::NodeId;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::register_controller_record::{ControllerEndpoint, ControllerFeature};
 use ottla_wire::messages::{
@@ -62,7 +63,7 @@ impl Controller {
             );
         }
         let controller_id = request.controller_id;
-        if !self.image.controllers.contains_key(&controller_id) {
+        if !self.image.controllers.contains_key(&NodeId(controller_id)) {
             let message = format!("Controller ID {controller_id} is not currently registered.");
             return refuse(ErrorCode::ControllerIdNotRegistered, message);
         }

@@ -1,6 +1,7 @@
 //! AllocateProducerIds, which gives a broker an exclusive block of 1,000 producer IDs.
 
-use ottla_state_machine::Millis;
+use ottla_ids::{BrokerEpoch, NodeId};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, MetadataRecord, ProducerIdsRecord,
@@ -15,13 +16,15 @@ impl Controller {
     pub(crate) fn allocate_producer_ids(
         &self,
         request: AllocateProducerIdsRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Outcome {
         let refuse = |code: ErrorCode| {
             let error_code = code.code();
             Outcome::answer(AllocateProducerIdsResponse { error_code, ..Default::default() })
         };
-        if let Err(refusal) = self.check_broker_epoch(request.broker_id, request.broker_epoch) {
+        if let Err(refusal) =
+            self.check_broker_epoch(NodeId(request.broker_id), BrokerEpoch(request.broker_epoch))
+        {
             return refuse(refusal.code);
         }
         let first = self.first_free_producer_id(now);
@@ -48,7 +51,7 @@ impl Controller {
     /// producer ID were then reused, the new producer's first batches would be acknowledged as
     /// duplicates and dropped. In a cluster with diskless topics, the IDs therefore also advance
     /// with the wall clock, which a restore does not roll back.
-    fn first_free_producer_id(&self, now: Millis) -> i64 {
+    fn first_free_producer_id(&self, now: MonotonicMillis) -> i64 {
         let next = self.image.next_producer_id;
         if self.image.diskless_topics().next().is_none() {
             return next;

@@ -1,4 +1,6 @@
+use ottla_ids::NodeId;
 use ottla_state_machine::Machine;
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::update_features_request::FeatureUpdateKey;
 use ottla_wire::messages::*;
@@ -14,9 +16,13 @@ fn feature(name: &str, feature_level: i16) -> MetadataRecord {
 /// The first records of a log that Kafka 4.4.0 formats and leads.
 #[test]
 fn empty_logs_begin_with_kafkas_records() {
-    let settings = Settings::new("cluster", 1, Default::default());
+    let settings = Settings::new("cluster", NodeId(1), Default::default());
     let fresh = Controller::new(settings);
-    let decision = fresh.decide(ottla_state_machine::Token(1), Request::activate([1, 2]), 0);
+    let decision = fresh.decide(
+        ottla_state_machine::Token(1),
+        Request::activate([1, 2]),
+        MonotonicMillis::ZERO,
+    );
     let name = Some("Bootstrap records".to_owned());
     let expected: Vec<MetadataRecord> = vec![
         BeginTransactionRecord { name, ..Default::default() }.into(),
@@ -47,12 +53,20 @@ fn logs_with_a_metadata_version_get_no_first_records() {
 
 #[test]
 fn interrupted_first_transactions_are_aborted_and_repeated() {
-    let mut controller = Controller::new(Settings::new("cluster", 1, Default::default()));
-    let decision = controller.decide(ottla_state_machine::Token(1), Request::activate([1, 2]), 0);
+    let mut controller = Controller::new(Settings::new("cluster", NodeId(1), Default::default()));
+    let decision = controller.decide(
+        ottla_state_machine::Token(1),
+        Request::activate([1, 2]),
+        MonotonicMillis::ZERO,
+    );
     for (offset, record) in (0..).zip(&decision.records[..3]) {
         controller.apply(offset, record);
     }
-    let again = controller.decide(ottla_state_machine::Token(1), Request::activate([1, 2]), 0);
+    let again = controller.decide(
+        ottla_state_machine::Token(1),
+        Request::activate([1, 2]),
+        MonotonicMillis::ZERO,
+    );
     assert!(matches!(again.records[0], MetadataRecord::AbortTransaction(_)));
     assert_eq!(again.records[1..], decision.records);
     for (offset, record) in (3..).zip(&again.records) {
@@ -161,7 +175,7 @@ fn feature_updates_are_checked_against_every_node() {
 fn replaying_an_image_yields_the_same_controller() {
     let mut lab = TestController::with_brokers(&[1, 2]);
     lab.topic("a", &[&[1, 2], &[2, 1]]);
-    let mut replayed = Controller::new(Settings::new("cluster", 1, Default::default()));
+    let mut replayed = Controller::new(Settings::new("cluster", NodeId(1), Default::default()));
     for (offset, record) in (0..).zip(&lab.controller.image().to_records()) {
         replayed.apply(offset, record);
     }
@@ -183,7 +197,7 @@ fn registered_controllers_can_be_unregistered_from_level_33_on() {
     let mut lab = TestController::new();
     let register = ControllerRegistrationRequest { controller_id: 7, ..Default::default() };
     lab.call(register, 0);
-    assert!(lab.controller.image().controllers.contains_key(&7));
+    assert!(lab.controller.image().controllers.contains_key(&NodeId(7)));
     let unknown = "Controller ID 8 is not currently registered.".to_owned();
     assert_eq!(unregister(&mut lab, 8), (0, 136, Some(unknown)));
     // Kafka leaves the message at its default, which is empty.

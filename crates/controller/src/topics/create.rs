@@ -4,6 +4,7 @@
 //! becomes its result and does not prevent other topics from being created. The response includes
 //! the topic's configuration since version 5 and its ID since version 7.
 
+use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_metadata::config::topic;
 use ottla_metadata::config::{Values, resolve, tiering};
 use ottla_metadata::{ConfigResource, LeaderRecovery, PartitionImage};
@@ -171,9 +172,10 @@ impl Controller {
                     "Found multiple manual partition assignments for partition {index}"
                 )));
             }
-            validate_manual(&self.image, &assignment.broker_ids, replication_factor)?;
+            let replicas: Vec<_> = NodeId::from_wire(&assignment.broker_ids);
+            validate_manual(&self.image, &replicas, replication_factor)?;
             replication_factor = Some(assignment.broker_ids.len());
-            let partition = self.new_partition(&assignment.broker_ids).ok_or_else(|| {
+            let partition = self.new_partition(&replicas).ok_or_else(|| {
                 refuse(format!(
                     "All brokers specified in the manual partition assignment for partition {index} \
                      are fenced or in controlled shutdown."
@@ -238,9 +240,10 @@ impl Controller {
 
     /// Builds a partition whose ISR consists of the active replicas. Returns `None` if no replica
     /// is active.
-    pub(crate) fn new_partition(&self, replicas: &[i32]) -> Option<PartitionImage> {
-        let is_active = |id: &i32| self.image.broker(*id).is_some_and(|broker| broker.is_active());
-        let isr: Vec<i32> = replicas.iter().copied().filter(is_active).collect();
+    pub(crate) fn new_partition(&self, replicas: &[NodeId]) -> Option<PartitionImage> {
+        let is_active =
+            |id: &NodeId| self.image.broker(*id).is_some_and(|broker| broker.is_active());
+        let isr: Vec<NodeId> = replicas.iter().copied().filter(is_active).collect();
         Some(PartitionImage {
             replicas: replicas.to_vec(),
             directories: replicas.iter().map(|id| self.default_directory(*id)).collect(),
@@ -251,8 +254,8 @@ impl Controller {
             elr: Vec::new(),
             last_known_elr: Vec::new(),
             leader_recovery: LeaderRecovery::Recovered,
-            leader_epoch: 0,
-            partition_epoch: 0,
+            leader_epoch: LeaderEpoch(0),
+            partition_epoch: PartitionEpoch(0),
         })
     }
 

@@ -1,5 +1,6 @@
 //! CreatePartitions: adds partitions to topics. Partitions can't be removed.
 
+use ottla_ids::NodeId;
 use ottla_metadata::{PartitionImage, TopicImage};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::create_partitions_request::CreatePartitionsTopic;
@@ -75,7 +76,10 @@ impl Controller {
             Some(assignments) => assignments
                 .iter()
                 .zip(begin..)
-                .map(|(assignment, index)| self.assigned(&assignment.broker_ids, factor, index))
+                .map(|(assignment, index)| {
+                    let replicas: Vec<_> = NodeId::from_wire(&assignment.broker_ids);
+                    self.assigned(&replicas, factor, index)
+                })
                 .collect::<Result<Vec<_>, _>>()?,
             None => self.placed(additional, factor, draw)?,
         };
@@ -89,7 +93,7 @@ impl Controller {
 
     fn assigned(
         &self,
-        replicas: &[i32],
+        replicas: &[NodeId],
         factor: usize,
         index: i32,
     ) -> Result<PartitionImage, Refusal> {

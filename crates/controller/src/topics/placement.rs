@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::NodeId;
 use ottla_metadata::{BrokerImage, MetadataImage};
 use ottla_wire::ErrorCode;
 
@@ -15,7 +16,7 @@ use crate::refusal::Refusal;
 /// The fenced or the unfenced brokers of one rack, visited round-robin.
 #[derive(Debug, Default)]
 struct Ring {
-    brokers: Vec<i32>,
+    brokers: Vec<NodeId>,
     epoch: usize,
     index: usize,
     offset: usize,
@@ -30,7 +31,7 @@ impl Ring {
 
     /// Returns the next broker for this epoch's partition, or `None` once every broker has been
     /// returned.
-    fn next(&mut self, epoch: usize) -> Option<i32> {
+    fn next(&mut self, epoch: usize) -> Option<NodeId> {
         let size = self.brokers.len();
         if size == 0 {
             return None;
@@ -56,7 +57,7 @@ struct Rack {
 }
 
 impl Rack {
-    fn next(&mut self, epoch: usize) -> Option<i32> {
+    fn next(&mut self, epoch: usize) -> Option<NodeId> {
         self.unfenced.next(epoch).or_else(|| self.fenced.next(epoch))
     }
 }
@@ -122,7 +123,7 @@ impl Placement {
 
     /// Returns the replicas of the next partition, leader first. `wanted` comes from
     /// [`Placement::check`].
-    pub fn next(&mut self, wanted: usize, draw: &mut Draw) -> Vec<i32> {
+    pub fn next(&mut self, wanted: usize, draw: &mut Draw) -> Vec<NodeId> {
         if self.epoch == self.unfenced && self.unfenced > 1 {
             self.begin_again(draw);
         }
@@ -144,7 +145,7 @@ impl Placement {
         replicas
     }
 
-    fn leader(&mut self) -> (Option<usize>, i32) {
+    fn leader(&mut self) -> (Option<usize>, NodeId) {
         let mut at = self.offset;
         loop {
             if let Some(broker) = self.racks[at].unfenced.next(self.epoch) {
@@ -179,7 +180,7 @@ fn takes_replicas(broker: &BrokerImage) -> bool {
 /// Rejects manual assignments with unknown or duplicate brokers.
 pub(crate) fn validate_manual(
     image: &MetadataImage,
-    replicas: &[i32],
+    replicas: &[NodeId],
     replication_factor: Option<usize>,
 ) -> Result<(), Refusal> {
     let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
@@ -236,7 +237,7 @@ mod tests {
         let mut draw = Draw::new([seed, seed]);
         let mut placement = Placement::new(image, &mut draw);
         let wanted = placement.check(factor).expect("enough brokers");
-        (0..partitions).map(|_| placement.next(wanted, &mut draw)).collect()
+        (0..partitions).map(|_| NodeId::to_wire(&placement.next(wanted, &mut draw))).collect()
     }
 
     #[test]

@@ -1,3 +1,4 @@
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_wire::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
 };
@@ -211,7 +212,10 @@ fn created_topics_have_configuration_and_partitions() {
     assert_eq!(value("min.insync.replicas"), (Some("1"), 3));
     assert!(configs.windows(2).all(|pair| pair[0].name < pair[1].name));
     let partition = lab.partition("t", 2);
-    assert_eq!((partition.leader, partition.isr, partition.leader_epoch), (1, vec![1], 0));
+    assert_eq!(
+        (partition.leader, partition.isr, partition.leader_epoch),
+        (NodeId(1), vec![NodeId(1)], LeaderEpoch(0))
+    );
 }
 
 #[test]
@@ -367,7 +371,7 @@ fn partitions_can_only_be_added() {
         let result = &response.results[0];
         assert_eq!((result.error_code, result.error_message.as_deref()), (code, message));
     }
-    assert_eq!(lab.partition("ok.1", 4).leader, 1);
+    assert_eq!(lab.partition("ok.1", 4).leader, NodeId(1));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_ids::NodeId;
 use ottla_raft::{Effect, Event, Inbound, Role, SendFailure};
 use ottla_sim::Dice;
 use ottla_wire::ApiKey;
@@ -19,32 +20,32 @@ const SHUTDOWN_MS: i64 = 5000;
 const ENCODED: u64 = 16;
 
 /// The caller ID for administrative requests.
-pub const ADMINISTRATOR: i32 = 0;
+pub const ADMINISTRATOR: NodeId = NodeId(0);
 
 /// A scheduled event.
 #[derive(Debug)]
 enum SimEvent {
     Wake {
-        node: i32,
+        node: NodeId,
         steps: u64,
     },
     Request {
-        to: i32,
+        to: NodeId,
         caller: Caller,
         version: i16,
         body: RequestBody,
     },
     Response {
-        from: i32,
+        from: NodeId,
         caller: Caller,
         outcome: Result<ResponseBody, SendFailure>,
     },
     Restart {
-        node: i32,
+        node: NodeId,
     },
     /// The graceful shutdown timeout has expired.
     EndShutdown {
-        node: i32,
+        node: NodeId,
         life: u64,
     },
 }
@@ -53,7 +54,7 @@ enum SimEvent {
 #[derive(Debug, Default)]
 pub struct Links {
     /// Pairs of sender and receiver whose messages are lost.
-    pub cut: BTreeSet<(i32, i32)>,
+    pub cut: BTreeSet<(NodeId, NodeId)>,
     /// One in this many messages is lost; 0 disables loss.
     pub loss: u64,
     /// One in this many requests is duplicated.
@@ -65,7 +66,7 @@ pub struct Links {
 pub struct Cluster {
     pub dice: Dice,
     pub now: i64,
-    pub nodes: BTreeMap<i32, Node>,
+    pub nodes: BTreeMap<NodeId, Node>,
     pub links: Links,
     pub history: History,
     /// Digest of everything that has happened.
@@ -74,7 +75,7 @@ pub struct Cluster {
     pub is_printed: bool,
     scheduled_events: BTreeMap<(i64, u64), SimEvent>,
     count: u64,
-    steps: BTreeMap<i32, u64>,
+    steps: BTreeMap<NodeId, u64>,
 }
 
 impl Cluster {
@@ -106,7 +107,7 @@ impl Cluster {
         Ok(())
     }
 
-    pub fn start(&mut self, id: i32) -> Result<(), String> {
+    pub fn start(&mut self, id: NodeId) -> Result<(), String> {
         let node = self.nodes.get_mut(&id).expect("a known node");
         if node.quorum.is_some() {
             return Ok(());
@@ -115,12 +116,12 @@ impl Cluster {
         self.after_step(id, effects)
     }
 
-    pub fn start_later(&mut self, id: i32, delay_ms: i64) {
+    pub fn start_later(&mut self, id: NodeId, delay_ms: i64) {
         self.schedule(delay_ms, SimEvent::Restart { node: id });
     }
 
     /// Shuts a process down gracefully and then restarts it.
-    pub fn shut_down(&mut self, id: i32) -> Result<(), String> {
+    pub fn shut_down(&mut self, id: NodeId) -> Result<(), String> {
         self.print(id, "shuts down");
         let life = self.nodes[&id].life;
         self.schedule(SHUTDOWN_MS, SimEvent::EndShutdown { node: id, life });
@@ -128,7 +129,7 @@ impl Cluster {
     }
 
     /// Kills a process. Its callers notice that the connection is closed.
-    pub fn crash(&mut self, id: i32) {
+    pub fn crash(&mut self, id: NodeId) {
         self.print(id, "is killed");
         let node = self.nodes.get_mut(&id).expect("a known node");
         node.crash(&self.dice);
@@ -138,7 +139,7 @@ impl Cluster {
     }
 
     /// Passes an event to a replica.
-    pub fn step(&mut self, id: i32, event: Event) -> Result<(), String> {
+    pub fn step(&mut self, id: NodeId, event: Event) -> Result<(), String> {
         let node = self.nodes.get_mut(&id).expect("a known node");
         let now = node.local_time(self.now);
         let Some(quorum) = &mut node.quorum else { return Ok(()) };
@@ -147,20 +148,20 @@ impl Cluster {
     }
 
     /// Sends an administrative request to a replica.
-    pub fn ask(&mut self, id: i32, body: impl Into<RequestBody>) -> Result<(), String> {
+    pub fn ask(&mut self, id: NodeId, body: impl Into<RequestBody>) -> Result<(), String> {
         let caller = Caller { id: ADMINISTRATOR, life: 0, correlation: 0 };
         let body = body.into();
         let version = newest(&body.api_key(), false);
         self.happen(SimEvent::Request { to: id, caller, version, body })
     }
 
-    pub fn print(&self, id: i32, what: &str) {
+    pub fn print(&self, id: NodeId, what: &str) {
         if self.is_printed {
             eprintln!("{:>7} node {id} {what}", self.now);
         }
     }
 
-    fn after_step(&mut self, id: i32, effects: Vec<Effect>) -> Result<(), String> {
+    fn after_step(&mut self, id: NodeId, effects: Vec<Effect>) -> Result<(), String> {
         self.check_leader(id)?;
         for effect in effects {
             let node = self.nodes.get_mut(&id).expect("a known node");
@@ -202,13 +203,13 @@ impl Cluster {
     }
 
     /// Checks that a leader is unique in its epoch and has all committed records.
-    fn check_leader(&mut self, id: i32) -> Result<(), String> {
+    fn check_leader(&mut self, id: NodeId) -> Result<(), String> {
         let node = &self.nodes[&id];
         let Some(quorum) = &node.quorum else { return Ok(()) };
         let role = quorum.role();
         let epoch = quorum.epoch();
         let digest =
-            [self.now as u64, id as u64, role as u64, epoch as u64, quorum.log().end() as u64];
+            [self.now as u64, id.0 as u64, role as u64, epoch.0 as u64, quorum.log().end() as u64];
         for number in digest {
             self.trace = (self.trace ^ number).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(17);
         }
@@ -282,7 +283,7 @@ impl Cluster {
 
     fn receive(
         &mut self,
-        to: i32,
+        to: NodeId,
         caller: Caller,
         version: i16,
         body: RequestBody,
@@ -310,7 +311,7 @@ impl Cluster {
         self.step(to, Event::Request(Inbound { token, version, listener, body }))
     }
 
-    fn request(&mut self, to: i32, caller: Caller, body: RequestBody) {
+    fn request(&mut self, to: NodeId, caller: Caller, body: RequestBody) {
         let is_old =
             self.nodes[&caller.id].is_old || self.nodes.get(&to).is_some_and(|node| node.is_old);
         let api = body.api_key();
@@ -340,7 +341,12 @@ impl Cluster {
         self.schedule(delay_ms, SimEvent::Request { to, caller, version, body });
     }
 
-    fn respond(&mut self, from: i32, caller: Caller, outcome: Result<ResponseBody, SendFailure>) {
+    fn respond(
+        &mut self,
+        from: NodeId,
+        caller: Caller,
+        outcome: Result<ResponseBody, SendFailure>,
+    ) {
         if caller.id == ADMINISTRATOR {
             if let Ok(body) = outcome {
                 self.print(from, &format!("answers {body:?}"));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
+use ottla_ids::LeaderEpoch;
 use ottla_raft::{LogIndex, LogPosition, VoterSet};
 use ottla_sim::Dice;
 use ottla_wire::records::{BatchView, BatchViews};
@@ -23,7 +24,7 @@ pub struct Disk {
 /// A batch of the log.
 #[derive(Clone, Debug)]
 pub struct StoredBatch {
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
     pub base: i64,
     pub end: i64,
     pub bytes: Bytes,
@@ -36,7 +37,7 @@ impl Disk {
             let header = batch.header();
             assert_eq!(header.base_offset, self.end(), "no gap, and nothing twice");
             self.batches.push(StoredBatch {
-                epoch: header.partition_leader_epoch,
+                epoch: LeaderEpoch(header.partition_leader_epoch),
                 base: header.base_offset,
                 end: header.next_offset(),
                 bytes: batches.slice_ref(batch.bytes()),

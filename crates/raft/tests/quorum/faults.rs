@@ -1,5 +1,6 @@
 //! Injects process, disk and network faults, and administrative changes.
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_raft::{Event, Quorum, ReplicaKey, Role, Voter, VoterSet};
 use ottla_wire::Uuid;
 use ottla_wire::messages::add_raft_voter_request::Listener;
@@ -11,7 +12,7 @@ use crate::node::{LISTENER, address_of};
 
 /// Injects a random fault.
 pub fn cause_fault(cluster: &mut Cluster) -> Result<(), String> {
-    let ids: Vec<i32> = cluster.nodes.keys().copied().collect();
+    let ids: Vec<NodeId> = cluster.nodes.keys().copied().collect();
     let id = cluster.dice.pick(&ids);
     match cluster.dice.below(16) {
         0..=2 => {
@@ -47,7 +48,7 @@ pub fn cause_fault(cluster: &mut Cluster) -> Result<(), String> {
         }
         12 => snapshot(cluster, id)?,
         13 => {
-            let epoch = cluster.nodes[&id].quorum.as_ref().map_or(0, Quorum::epoch);
+            let epoch = cluster.nodes[&id].quorum.as_ref().map_or(LeaderEpoch(0), Quorum::epoch);
             cluster.step(id, Event::Resign { epoch })?;
         }
         14 => cluster.shut_down(id)?,
@@ -62,7 +63,7 @@ pub fn heal(cluster: &mut Cluster) -> Result<(), String> {
     cluster.links.loss = 0;
     cluster.links.doubling = 0;
     cluster.links.delay_max_ms = 2;
-    let ids: Vec<i32> = cluster.nodes.keys().copied().collect();
+    let ids: Vec<NodeId> = cluster.nodes.keys().copied().collect();
     for id in ids {
         let node = cluster.nodes.get_mut(&id).expect("a known node");
         node.effects_left = None;
@@ -77,7 +78,7 @@ pub fn heal(cluster: &mut Cluster) -> Result<(), String> {
 }
 
 /// Writes a snapshot, and may delete the log before it.
-fn snapshot(cluster: &mut Cluster, id: i32) -> Result<(), String> {
+fn snapshot(cluster: &mut Cluster, id: NodeId) -> Result<(), String> {
     let node = cluster.nodes.get_mut(&id).expect("a known node");
     let Some(event) = node.write_snapshot() else { return Ok(()) };
     cluster.print(id, "writes a snapshot");
@@ -93,7 +94,7 @@ fn snapshot(cluster: &mut Cluster, id: i32) -> Result<(), String> {
 
 /// Restarts a node with an empty disk, as a new replica. The old replica remains a voter until it
 /// is removed.
-fn replace_disk(cluster: &mut Cluster, id: i32) -> Result<(), String> {
+fn replace_disk(cluster: &mut Cluster, id: NodeId) -> Result<(), String> {
     let directory_id = Uuid::from_random([cluster.dice.below(256) as u8; 16]);
     let is_possible = |voters: &VoterSet| has_majority(cluster, voters, Some(id));
     let quorums = cluster.nodes.values().map(|node| node.quorum.as_ref());
@@ -113,7 +114,7 @@ fn replace_disk(cluster: &mut Cluster, id: i32) -> Result<(), String> {
 }
 
 /// Returns true if a majority of voters would still exist without node `lost`.
-fn has_majority(cluster: &Cluster, voters: &VoterSet, lost: Option<i32>) -> bool {
+fn has_majority(cluster: &Cluster, voters: &VoterSet, lost: Option<NodeId>) -> bool {
     let exists = |voter: &&Voter| {
         let node = cluster.nodes.get(&voter.key.id).filter(|node| lost != Some(node.key().id));
         node.is_some_and(|node| voter.key.matches(node.key()))
@@ -157,7 +158,7 @@ pub fn administer(cluster: &mut Cluster) -> Result<(), String> {
         };
         let request = AddRaftVoterRequest {
             cluster_id: None,
-            voter_id: key.id,
+            voter_id: key.id.0,
             voter_directory_id: key.directory_id,
             listeners: vec![listener],
             ack_when_committed: cluster.dice.one_in(2),
@@ -172,7 +173,7 @@ pub fn administer(cluster: &mut Cluster) -> Result<(), String> {
     }
     let request = RemoveRaftVoterRequest {
         cluster_id: None,
-        voter_id: key.id,
+        voter_id: key.id.0,
         voter_directory_id: key.directory_id,
         ..RemoveRaftVoterRequest::default()
     };

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_raft::ReplicaKey;
 use ottla_wire::records::crc32c;
 
@@ -24,16 +25,16 @@ impl Applied {
 /// Global facts about the quorum that no single replica knows.
 #[derive(Debug, Default)]
 pub struct History {
-    leaders: BTreeMap<i32, ReplicaKey>,
+    leaders: BTreeMap<LeaderEpoch, ReplicaKey>,
     /// Digests of the committed records up to each offset.
     committed: BTreeMap<i64, u64>,
     /// First high watermark of each epoch's leader.
-    first_high_watermarks: BTreeMap<i32, i64>,
+    first_high_watermarks: BTreeMap<LeaderEpoch, i64>,
 }
 
 impl History {
     /// Records a leader. Returns true if it is new.
-    pub fn lead(&mut self, epoch: i32, replica: ReplicaKey) -> Result<bool, String> {
+    pub fn lead(&mut self, epoch: LeaderEpoch, replica: ReplicaKey) -> Result<bool, String> {
         match self.leaders.insert(epoch, replica) {
             Some(other) if other != replica => {
                 Err(format!("epoch {epoch} has two leaders: {other} and {replica}"))
@@ -53,7 +54,11 @@ impl History {
     }
 
     /// Records a leader's high watermark.
-    pub fn leader_commits(&mut self, epoch: i32, high_watermark: i64) -> Result<(), String> {
+    pub fn leader_commits(
+        &mut self,
+        epoch: LeaderEpoch,
+        high_watermark: i64,
+    ) -> Result<(), String> {
         if self.first_high_watermarks.contains_key(&epoch) {
             return Ok(());
         }

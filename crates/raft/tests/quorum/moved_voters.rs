@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use ottla_ids::NodeId;
 use ottla_raft::{Address, Effect, Endpoints, Event, LogIndex, Role, SendFailure};
 use ottla_wire::messages::RequestBody;
 
@@ -18,11 +19,12 @@ fn is_elected(
     let mut replicas: BTreeMap<Address, Replica> = BTreeMap::new();
     for (id, host) in running {
         let mut config = config(key(*id), true);
-        config.endpoints = Endpoints::one(LISTENER, address_of(*host));
-        config.bootstrap_servers = servers.iter().copied().map(address_of).collect();
-        replicas.insert(address_of(*host), Replica::start_with(config, log(voters), None).0);
+        config.endpoints = Endpoints::one(LISTENER, address_of(NodeId(*host)));
+        config.bootstrap_servers = servers.iter().copied().map(NodeId).map(address_of).collect();
+        replicas
+            .insert(address_of(NodeId(*host)), Replica::start_with(config, log(voters), None).0);
     }
-    let mut candidate = replicas.remove(&address_of(running[0].1)).expect("replica 1 runs");
+    let mut candidate = replicas.remove(&address_of(NodeId(running[0].1))).expect("replica 1 runs");
     let mut effects = VecDeque::new();
     let end = candidate.now + 60_000;
     while candidate.now < end && candidate.quorum.role() != Role::Leader {

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
+use ottla_ids::NodeId;
 use ottla_raft::{
     Address, Effect, Election, Endpoints, Event, Leadership, LogPosition, Piece, Quorum,
     QuorumConfig, ReplicaKey, Role, Token, VersionRange, VoterSet,
 };
 use ottla_sim::Dice;
+use ottla_time::MonotonicMillis;
 use ottla_wire::codec::{Message, Records};
 use ottla_wire::messages::{KRaftVersionRecord, RequestBody, ResponseBody, SnapshotHeaderRecord};
 use ottla_wire::records::{BatchBuilder, BatchOptions, BatchView, ControlType, control_batch};
@@ -19,14 +21,14 @@ use crate::simulation::ContractViolation;
 pub const LISTENER: &str = "CONTROLLER";
 pub const PORT: u16 = 9093;
 /// Returns a replica's address.
-pub fn address_of(id: i32) -> Address {
+pub fn address_of(id: NodeId) -> Address {
     Address { host: format!("n{id}"), port: PORT }
 }
 
 /// Identifies an in-flight request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
-    pub id: i32,
+    pub id: NodeId,
     pub life: u64,
     pub correlation: u64,
 }
@@ -34,7 +36,7 @@ pub struct Caller {
 /// An outgoing message from a replica.
 #[derive(Debug)]
 pub enum Outgoing {
-    Request { to: i32, correlation: u64, body: RequestBody },
+    Request { to: NodeId, correlation: u64, body: RequestBody },
     Response { to: Caller, body: ResponseBody },
 }
 
@@ -92,13 +94,13 @@ impl Node {
     }
 
     /// Returns the time on the node's own clock.
-    pub fn local_time(&self, now: i64) -> i64 {
-        1_000_000_000 + now * self.clock_rate / 1000
+    pub fn local_time(&self, now: i64) -> MonotonicMillis {
+        MonotonicMillis(1_000_000_000 + now * self.clock_rate / 1000)
     }
 
     /// Returns the simulated time at which the node's clock reads `local`.
-    pub fn world_time(&self, local: i64) -> i64 {
-        let elapsed = local.saturating_sub(1_000_000_000);
+    pub fn world_time(&self, local: MonotonicMillis) -> i64 {
+        let elapsed = local.millis_since(MonotonicMillis(1_000_000_000));
         if elapsed > i64::MAX / 2000 {
             i64::MAX
         } else {
@@ -230,7 +232,7 @@ impl Node {
         let position = self.quorum.as_ref()?.append_position()?;
         let options = BatchOptions {
             base_offset: position.offset,
-            partition_leader_epoch: position.epoch,
+            partition_leader_epoch: position.epoch.0,
             ..BatchOptions::default()
         };
         let mut batch = BatchBuilder::new(options);

@@ -1,10 +1,12 @@
 //! A single-replica fixture in which the test plays the peers.
 
 use bytes::Bytes;
+use ottla_ids::NodeId;
 use ottla_raft::{
     Effect, Election, Event, Inbound, LogIndex, LogPosition, Quorum, QuorumConfig, ReplicaKey,
     Role, Token, VersionRange, Voter, VoterSet,
 };
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use ottla_wire::messages::{
     BeginQuorumEpochRequest, FetchRequest, FetchResponse, RequestBody, ResponseBody, VoteRequest,
@@ -20,7 +22,7 @@ const TOPIC: &str = "__cluster_metadata";
 
 /// Returns the replica key of a node with its original disk.
 pub fn key(id: i32) -> ReplicaKey {
-    ReplicaKey { id, directory_id: Uuid::from_bytes([id as u8; 16]) }
+    ReplicaKey { id: NodeId(id), directory_id: Uuid::from_bytes([id as u8; 16]) }
 }
 
 /// Builds a dynamic voter set.
@@ -44,7 +46,10 @@ pub fn dynamic_log(ids: &[i32]) -> LogIndex {
 
 /// Builds a log for a static quorum (`controller.quorum.voters`).
 pub fn static_log(ids: &[i32]) -> LogIndex {
-    LogIndex::new(VoterSet::from_addresses(LISTENER, ids.iter().map(|id| (*id, address_of(*id)))))
+    LogIndex::new(VoterSet::from_addresses(
+        LISTENER,
+        ids.iter().map(|id| (NodeId(*id), address_of(NodeId(*id)))),
+    ))
 }
 
 /// Builds a single-record batch.
@@ -75,7 +80,7 @@ pub fn voters_batch(epoch: i32, offset: i64, voters: &VoterSet) -> Bytes {
 #[derive(Clone)]
 pub struct Replica {
     pub quorum: Quorum,
-    pub now: i64,
+    pub now: MonotonicMillis,
     tokens: u64,
 }
 
@@ -90,7 +95,7 @@ impl Replica {
         log: LogIndex,
         election: Option<Election>,
     ) -> (Self, Vec<Effect>) {
-        let now = 1_000_000;
+        let now = MonotonicMillis(1_000_000);
         let (quorum, effects) = Quorum::start(config, log, election, 7, now);
         (Self { quorum, now, tokens: 0 }, effects)
     }
@@ -235,10 +240,10 @@ pub fn vote_request(
 ) -> VoteRequest {
     let partition = vote_request::PartitionData {
         replica_epoch: epoch,
-        replica_id: candidate.id,
+        replica_id: candidate.id.0,
         replica_directory_id: candidate.directory_id,
         voter_directory_id: key(1).directory_id,
-        last_offset_epoch: last.epoch,
+        last_offset_epoch: last.epoch.0,
         last_offset: last.offset,
         pre_vote: is_pre_vote,
         ..vote_request::PartitionData::default()
@@ -264,7 +269,7 @@ pub fn begin_epoch(leader: i32, epoch: i32) -> BeginQuorumEpochRequest {
         partitions: vec![partition],
         ..begin::TopicData::default()
     };
-    let address = address_of(leader);
+    let address = address_of(NodeId(leader));
     let endpoint = begin::LeaderEndpoint {
         name: LISTENER.to_owned(),
         host: address.host,
@@ -284,7 +289,7 @@ pub fn fetch(replica: ReplicaKey, epoch: i32, end: LogPosition) -> FetchRequest 
     let partition = FetchPartition {
         current_leader_epoch: epoch,
         fetch_offset: end.offset,
-        last_fetched_epoch: end.epoch,
+        last_fetched_epoch: end.epoch.0,
         replica_directory_id: replica.directory_id,
         high_watermark: -1,
         ..FetchPartition::default()
@@ -296,7 +301,7 @@ pub fn fetch(replica: ReplicaKey, epoch: i32, end: LogPosition) -> FetchRequest 
         ..FetchTopic::default()
     };
     FetchRequest {
-        replica_state: ReplicaState { replica_id: replica.id, ..ReplicaState::default() },
+        replica_state: ReplicaState { replica_id: replica.id.0, ..ReplicaState::default() },
         max_wait_ms: 500,
         topics: vec![topic],
         ..FetchRequest::default()

@@ -1,5 +1,6 @@
 //! Isolated tests for Raft rules that are easy to get wrong.
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_raft::{Effect, Election, Event, Fault, LogPosition, Piece, Role, SendFailure};
 use ottla_wire::messages::fetch_response::{EpochEndOffset, PartitionData};
 use ottla_wire::messages::{DescribeQuorumRequest, EndQuorumEpochRequest, describe_quorum_request};
@@ -10,7 +11,7 @@ use crate::node::config;
 use crate::replica::*;
 
 fn at(epoch: i32, offset: i64) -> LogPosition {
-    LogPosition { epoch, offset }
+    LogPosition { epoch: LeaderEpoch(epoch), offset }
 }
 
 fn state_files(effects: &[Effect]) -> Vec<&String> {
@@ -30,7 +31,7 @@ fn vote_is_on_disk_before_its_response() {
         panic!("{effects:?}")
     };
     let election = Election::read(text).unwrap();
-    assert_eq!(election, Election { epoch: 1, leader: None, voted: Some(key(2)) });
+    assert_eq!(election, Election { epoch: LeaderEpoch(1), leader: None, voted: Some(key(2)) });
     assert_eq!(vote(&effects), (0, true));
 
     // The vote survives a restart and applies only to that exact replica.
@@ -48,17 +49,23 @@ fn vote_holds_through_transitions_of_its_epoch() {
     replica.ask(vote_request(7, key(2), at(0, 0), false));
     let effects = replica.ask(begin_epoch(3, 7));
     let follower = Election::read(state_files(&effects)[0]).unwrap();
-    assert_eq!(follower, Election { epoch: 7, leader: Some(3), voted: Some(key(2)) });
+    assert_eq!(
+        follower,
+        Election { epoch: LeaderEpoch(7), leader: Some(NodeId(3)), voted: Some(key(2)) }
+    );
     let effects = replica.pass(2100);
     assert!(state_files(&effects).is_empty(), "a prospective is a follower on disk");
-    assert_eq!((replica.quorum.role(), replica.quorum.epoch()), (Role::Prospective, 7));
+    assert_eq!(
+        (replica.quorum.role(), replica.quorum.epoch()),
+        (Role::Prospective, LeaderEpoch(7))
+    );
     let effects = replica.ask(vote_request(7, key(3), at(0, 0), false));
     assert_eq!(vote(&effects), (0, false));
 }
 
 #[test]
 fn former_leader_restarts_resigned() {
-    let election = Election { epoch: 5, leader: Some(1), voted: None };
+    let election = Election { epoch: LeaderEpoch(5), leader: Some(NodeId(1)), voted: None };
     let (mut replica, effects) = Replica::start(dynamic_log(&[1, 2, 3]), Some(election));
     assert_eq!((replica.quorum.role(), replica.quorum.append_position()), (Role::Resigned, None));
     let ended = effects.iter().find_map(|effect| match effect {
@@ -70,7 +77,7 @@ fn former_leader_restarts_resigned() {
     let effects = replica.ask(vote_request(5, key(2), at(0, 0), false));
     assert_eq!(vote(&effects), (0, false));
     replica.pass(2000);
-    assert!(replica.quorum.epoch() == 6 && replica.quorum.role() != Role::Leader);
+    assert!(replica.quorum.epoch() == LeaderEpoch(6) && replica.quorum.role() != Role::Leader);
 }
 
 #[test]
@@ -102,7 +109,7 @@ fn follower_grants_pre_votes_until_its_first_fetch() {
         (0, false),
         "an epoch with a leader has no election"
     );
-    assert_eq!(replica.quorum.leadership().leader, Some(2));
+    assert_eq!(replica.quorum.leadership().leader, Some(NodeId(2)));
 }
 
 /// A new node of Apache Kafka has no voters in its log: it exits if it hears of a leader without an address.
@@ -150,7 +157,7 @@ fn replica_with_another_directory_has_no_vote() {
     replaced.replica.directory_id = Uuid::ONE;
     let (mut replica, _) = Replica::start_with(replaced, dynamic_log(&[1, 2, 3]), None);
     replica.pass(60_000);
-    assert_eq!((replica.quorum.role(), replica.quorum.epoch()), (Role::Unattached, 0));
+    assert_eq!((replica.quorum.role(), replica.quorum.epoch()), (Role::Unattached, LeaderEpoch(0)));
 }
 
 #[test]
@@ -205,7 +212,12 @@ fn truncation_of_committed_records_stops_the_replica() {
     let diverging = EpochEndOffset { epoch: 1, end_offset: 1, ..EpochEndOffset::default() };
     let partition = PartitionData { diverging_epoch: diverging, ..PartitionData::default() };
     let effects = replica.reply(&effects, fetch_answer(2, 1, partition));
-    let fault = Fault::CommittedRecordsLost { leader: 2, epoch: 1, offset: 1, high_watermark: 2 };
+    let fault = Fault::CommittedRecordsLost {
+        leader: NodeId(2),
+        epoch: LeaderEpoch(1),
+        offset: 1,
+        high_watermark: 2,
+    };
     assert_eq!(effects, [Effect::Fail(fault)]);
     assert_eq!(replica.pass(10_000), []);
 }
@@ -222,7 +234,7 @@ fn leader_counts_itself_after_its_sync() {
     assert!(appended < synced && synced < committed && committed < led, "{effects:?}");
     // Batches are buffered and share a sync.
     let next = replica.quorum.append_position().expect("an active controller");
-    assert_eq!((next.epoch, next.offset), (1, 3));
+    assert_eq!((next.epoch, next.offset), (LeaderEpoch(1), 3));
     assert_eq!(replica.step(Event::Append(batch(1, 3))), []);
     assert_eq!(replica.step(Event::Append(batch(1, 4))), []);
     let effects = replica.pass(25);
@@ -248,7 +260,7 @@ fn leader_commits_with_a_record_of_its_epoch() {
     ));
     let effects = replica.ask(fetch(key(2), 1, at(1, 3)));
     assert_eq!((&effects[0], fetched(&effects).high_watermark), (&Effect::Commit(3), 3));
-    assert_eq!(replica.quorum.leadership().leader, Some(1));
+    assert_eq!(replica.quorum.leadership().leader, Some(NodeId(1)));
 }
 
 #[test]
@@ -327,7 +339,7 @@ fn voter_without_pre_votes_is_asked_for_its_vote() {
     let correlation = sent(&effects, ApiKey::Vote).expect("a question");
     let outcome = Err(SendFailure::UnsupportedVersion);
     replica.step(Event::Response { correlation, outcome });
-    assert_eq!((replica.quorum.role(), replica.quorum.epoch()), (Role::Candidate, 1));
+    assert_eq!((replica.quorum.role(), replica.quorum.epoch()), (Role::Candidate, LeaderEpoch(1)));
 }
 
 #[test]
@@ -352,7 +364,9 @@ fn voters_that_still_had_a_leader_are_asked_again() {
     assert_eq!(replica.quorum.role(), Role::Prospective);
     let question = |effects: &[Effect]| {
         effects.iter().find_map(|effect| match effect {
-            Effect::Send { correlation, to, request: RequestBody::Vote(_) } if to.id == 3 => {
+            Effect::Send { correlation, to, request: RequestBody::Vote(_) }
+                if to.id == NodeId(3) =>
+            {
                 Some(*correlation)
             }
             _ => None,

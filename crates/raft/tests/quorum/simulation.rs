@@ -1,5 +1,6 @@
 //! One simulation run: injects faults, heals them, and requires recovery within a bounded time.
 
+use ottla_ids::NodeId;
 use ottla_raft::{ReplicaKey, VersionRange, Voter, VoterSet};
 use ottla_sim::Dice;
 use ottla_wire::Uuid;
@@ -71,10 +72,13 @@ fn nodes(dice: &Dice, broken: Option<ContractViolation>) -> Vec<Node> {
     let voters = dice.pick(&[1, 2, 3, 3, 3, 4, 5]);
     let controllers = voters + dice.pick(&[0, 0, 1, 2]);
     let brokers = dice.pick(&[0, 1]);
-    let key = |id: i32| ReplicaKey { id, directory_id: Uuid::from_random([100 + id as u8; 16]) };
+    let key = |id: i32| ReplicaKey {
+        id: NodeId(id),
+        directory_id: Uuid::from_random([100 + id as u8; 16]),
+    };
     let is_static = dice.one_in(3);
     let static_voters = if is_static {
-        VoterSet::from_addresses(LISTENER, (1..=voters).map(|id| (id, address_of(id))))
+        VoterSet::from_addresses(LISTENER, (1..=voters).map(NodeId).map(|id| (id, address_of(id))))
     } else {
         VoterSet::default()
     };
@@ -98,7 +102,7 @@ fn nodes(dice: &Dice, broken: Option<ContractViolation>) -> Vec<Node> {
         config.timeouts.fetch_bytes_max = bytes_max;
         config.timeouts.fetch_snapshot_bytes_max = bytes_max;
         if !is_static {
-            config.bootstrap_servers = (1..=controllers).map(address_of).collect();
+            config.bootstrap_servers = (1..=controllers).map(NodeId).map(address_of).collect();
         }
         let mut node = Node::new(config, static_voters.clone(), broken);
         node.clock_rate = dice.pick(&[1000, 1000, 900, 1100]);

@@ -1,5 +1,6 @@
 //! Tests that voter changes follow Kafka's preconditions and error codes.
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_raft::{Effect, Event, LogPosition, Role, SendFailure};
 use ottla_wire::messages::add_raft_voter_request::Listener;
 use ottla_wire::messages::api_versions_response::SupportedFeatureKey;
@@ -14,11 +15,11 @@ use crate::node::{LISTENER, address_of, config};
 use crate::replica::*;
 
 fn at(epoch: i32, offset: i64) -> LogPosition {
-    LogPosition { epoch, offset }
+    LogPosition { epoch: LeaderEpoch(epoch), offset }
 }
 
 fn add(id: i32) -> AddRaftVoterRequest {
-    let address = address_of(id);
+    let address = address_of(NodeId(id));
     let listener = Listener {
         name: LISTENER.to_owned(),
         host: address.host,
@@ -89,7 +90,7 @@ fn active(ids: &[i32]) -> Replica {
     for id in ids.iter().filter(|id| **id != 1) {
         replica.ask(fetch(key(*id), 1, at(1, 3)));
     }
-    assert_eq!(replica.quorum.leadership().leader, Some(1));
+    assert_eq!(replica.quorum.leadership().leader, Some(NodeId(1)));
     replica
 }
 
@@ -175,7 +176,7 @@ fn voter_updates_its_addresses() {
     assert_eq!(code(&replica.ask(update(2, 0, 1))), ErrorCode::FencedLeaderEpoch);
     assert_eq!(code(&replica.ask(update(3, 1, 1))), ErrorCode::VoterNotFound);
     assert_eq!(code(&replica.ask(update(2, 1, 1))), ErrorCode::None);
-    let endpoints = replica.quorum.log().voters().endpoints(2);
+    let endpoints = replica.quorum.log().voters().endpoints(NodeId(2));
     assert_eq!(endpoints.get(LISTENER).map(|address| address.host.as_str()), Some("moved"));
     assert_eq!(code(&replica.ask(update(2, 1, 2))), ErrorCode::RequestTimedOut);
 }
@@ -189,7 +190,7 @@ fn single_node_becomes_the_first_voter_of_a_cluster() {
     replica.step(Event::UpgradeKRaftVersion(1));
     let log = replica.quorum.log();
     assert_eq!(
-        (log.kraft_version(), log.voters().get(1).map(|voter| voter.key)),
+        (log.kraft_version(), log.voters().get(NodeId(1)).map(|voter| voter.key)),
         (1, Some(key(1)))
     );
     replica.ask(fetch(key(2), 1, at(1, 3)));
@@ -211,7 +212,7 @@ fn upgrade_needs_the_directories_of_all_voters() {
     assert_eq!(code(&replica.ask(update(2, 1, 9093))), ErrorCode::None);
     assert_eq!(replica.quorum.check_kraft_version(1), Ok(()));
     replica.step(Event::UpgradeKRaftVersion(1));
-    assert_eq!(replica.quorum.log().voters().get(2).map(|voter| voter.key), Some(key(2)));
+    assert_eq!(replica.quorum.log().voters().get(NodeId(2)).map(|voter| voter.key), Some(key(2)));
     assert!(replica.quorum.check_kraft_version(0).is_err());
 }
 

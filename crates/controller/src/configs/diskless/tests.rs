@@ -1,3 +1,4 @@
+use ottla_ids::NodeId;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::{
@@ -101,7 +102,10 @@ fn switching_off_begins_leader_epochs() {
         assert_eq!(replace(&mut lab, values), "");
         assert_eq!(replace(&mut lab, &[]), "");
         let found = [0, 1].map(|index| lab.partition("t", index));
-        assert_eq!(found.map(|each| (each.leader, each.leader_epoch)), [(1, epoch), (2, epoch)]);
+        assert_eq!(
+            found.map(|each| (each.leader.0, each.leader_epoch.0)),
+            [(1, epoch), (2, epoch)]
+        );
     }
 }
 
@@ -125,6 +129,6 @@ fn switching_off_waits_for_a_follower_that_was_elected_cleanly() {
     lab.topic("t", &[&[1, 2]]);
     assert_eq!(replace(&mut lab, &[ON]), "");
     lab.heartbeat(1, true);
-    assert_eq!(lab.partition("t", 0).leader, 2);
+    assert_eq!(lab.partition("t", 0).leader, NodeId(2));
     assert!(replace(&mut lab, &[OFF]).contains("t-0 is being recovered"));
 }

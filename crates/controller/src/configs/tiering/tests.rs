@@ -1,3 +1,4 @@
+use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::properties::parse;
 use ottla_metadata::version::{OWN_GROUP_KEYS_MARK, TIERING_MARK};
@@ -18,7 +19,7 @@ fn values(text: &str) -> Values {
 
 fn lab(file: &str) -> TestController {
     let (server, _) = ServerConfig::new(parse(&file.replace(' ', "\n"))).expect("valid");
-    let mut lab = TestController::begun_with(Settings::new("cluster", 1, server));
+    let mut lab = TestController::begun_with(Settings::new("cluster", NodeId(1), server));
     lab.add_brokers(&[1]);
     lab
 }

@@ -43,10 +43,10 @@ fn ask(lab: &mut TestController, indexes: &[i32], leader_epoch: i32) -> Vec<Resu
 #[track_caller]
 fn given(lab: &mut TestController) -> PartitionImage {
     let epoch = lab.partition("t", 0).leader_epoch;
-    let answer = ask(lab, &[0], epoch);
+    let answer = ask(lab, &[0], epoch.0);
     let partition = lab.partition("t", 0);
-    assert_eq!(answer, [Ok(partition.leader)]);
-    assert_eq!(partition.leader_epoch, epoch + 1);
+    assert_eq!(answer, [Ok(partition.leader.0)]);
+    assert_eq!(partition.leader_epoch, epoch.next());
     assert_eq!(partition.leader_recovery, LeaderRecovery::Recovering);
     assert_eq!(partition.isr, [partition.leader]);
     assert!(partition.elr.is_empty() && partition.last_known_elr.is_empty());
@@ -58,7 +58,7 @@ fn directory_of(broker: u64) -> Uuid {
 }
 
 fn change_broker(lab: &mut TestController, id: i32, change: impl FnOnce(&mut BrokerImage)) {
-    let broker = lab.controller.image.brokers.get_mut(&id).expect("registered");
+    let broker = lab.controller.image.brokers.get_mut(&NodeId(id)).expect("registered");
     change(std::sync::Arc::make_mut(broker));
 }
 
@@ -106,11 +106,14 @@ fn every_loss_of_a_leader_leaves_its_claim_valid() {
     for (case, lose) in losses.into_iter().enumerate() {
         for has_elr in [true, false] {
             let mut lab = lab_with(&[1, 2], &[&[1]], has_elr);
-            assert!(!is_whole_in_store(&lab.partition("t", 0), -1), "it has a leader");
+            assert!(
+                !is_whole_in_store(&lab.partition("t", 0), LeaderEpoch::NONE),
+                "it has a leader"
+            );
             lose(&mut lab);
-            assert!(is_whole_in_store(&lab.partition("t", 0), 0), "{case} {has_elr}");
+            assert!(is_whole_in_store(&lab.partition("t", 0), LeaderEpoch(0)), "{case} {has_elr}");
             let partition = given(&mut lab);
-            assert_eq!(partition.replicas, [2], "{case} {has_elr}");
+            assert_eq!(partition.replicas, [NodeId(2)], "{case} {has_elr}");
             assert_eq!(partition.directories, [directory_of(2)]);
         }
     }
@@ -120,10 +123,10 @@ fn every_loss_of_a_leader_leaves_its_claim_valid() {
 fn taker_that_never_served_passes_the_claim_on() {
     let mut lab = lab_with(&[1, 2, 3], &[&[1]], true);
     silence(&mut lab, 1, &[2, 3]);
-    assert_eq!(given(&mut lab).leader, 2);
+    assert_eq!(given(&mut lab).leader, NodeId(2));
     silence(&mut lab, 2, &[3]);
-    assert!(is_whole_in_store(&lab.partition("t", 0), 0));
-    assert_eq!(given(&mut lab).replicas, [3]);
+    assert!(is_whole_in_store(&lab.partition("t", 0), LeaderEpoch(0)));
+    assert_eq!(given(&mut lab).replicas, [NodeId(3)]);
 }
 
 #[test]
@@ -137,7 +140,10 @@ fn claims_from_before_a_switch_are_stale_whatever_follows() {
             (0..crashes).for_each(|number| crash(&mut lab, 1, 2 + number));
             silence(&mut lab, 1, &[]);
             let partition = lab.partition("t", 0);
-            assert!(!is_whole_in_store(&partition, 0), "{switches} {crashes}: {partition:?}");
+            assert!(
+                !is_whole_in_store(&partition, LeaderEpoch(0)),
+                "{switches} {crashes}: {partition:?}"
+            );
         }
     }
 }
@@ -194,7 +200,7 @@ fn replica_that_is_out_of_sync_or_empty_goes_before_other_brokers() {
         }
         silence(&mut lab, 1, &[2, 3]);
         let partition = given(&mut lab);
-        assert_eq!((partition.leader, partition.replicas), (3, vec![1, 3]));
+        assert_eq!((partition.leader, partition.replicas), (NodeId(3), vec![NodeId(1), NodeId(3)]));
         assert_eq!(partition.directories, [directory_of(1), directory_of(3)]);
     }
 }
@@ -208,8 +214,8 @@ fn taker_replaces_the_replica_of_its_rack_and_ends_eligibility() {
     }
     silence(&mut lab, 2, &[1, 3]);
     silence(&mut lab, 1, &[3]);
-    assert_eq!(lab.partition("t", 0).elr, [1, 2]);
-    assert_eq!(given(&mut lab).replicas, [1, 3]);
+    assert_eq!(lab.partition("t", 0).elr, [1, 2].map(NodeId));
+    assert_eq!(given(&mut lab).replicas, [1, 3].map(NodeId));
 }
 
 #[test]
@@ -218,12 +224,15 @@ fn reassignment_under_way_keeps_its_target() {
     reassign(&mut lab, Some(&[3]));
     silence(&mut lab, 1, &[2, 3]);
     let partition = given(&mut lab);
-    assert!(partition.replicas == [3] && !partition.is_reassigning());
+    assert!(partition.replicas == [NodeId(3)] && !partition.is_reassigning());
 
     reassign(&mut lab, Some(&[1]));
     silence(&mut lab, 3, &[2]);
     let PartitionImage { replicas, adding, removing, .. } = given(&mut lab);
-    assert_eq!((replicas, adding, removing), (vec![1, 2], vec![1], vec![2]));
+    assert_eq!(
+        (replicas, adding, removing),
+        (vec![NodeId(1), NodeId(2)], vec![NodeId(1)], vec![NodeId(2)])
+    );
 }
 
 #[test]
@@ -236,7 +245,7 @@ fn follower_that_never_served_passes_the_claim_on_unless_the_topic_was_switched(
         }
         silence(&mut lab, 1, &[2, 3]);
         silence(&mut lab, 2, &[3]);
-        assert_eq!(is_whole_in_store(&lab.partition("t", 0), 0), !is_switched);
+        assert_eq!(is_whole_in_store(&lab.partition("t", 0), LeaderEpoch(0)), !is_switched);
     }
 }
 
@@ -251,5 +260,5 @@ fn replica_that_is_being_added_does_not_raise_the_minimum_for_eligibility() {
     }
     // The leader keeps acknowledging on its own, so broker 2 falls behind.
     let partition = lab.partition("t", 0);
-    assert_eq!((partition.isr, partition.elr), (vec![1], vec![]));
+    assert_eq!((partition.isr, partition.elr), (vec![NodeId(1)], vec![]));
 }
