@@ -1,4 +1,5 @@
 //! Error types. Every error except `Over` and `Superseded` can be retried.
+use ottla_ids::LeaderEpoch;
 use ottla_log::AppendError;
 use ottla_object_store::StoreError;
 
@@ -14,7 +15,7 @@ pub enum Error {
     Over,
     /// A newer leader has written to object storage, so this leader must stop.
     #[error("superseded in object storage by the leader of epoch {leader_epoch}")]
-    Superseded { leader_epoch: i32 },
+    Superseded { leader_epoch: LeaderEpoch },
     /// An object storage request failed or timed out.
     #[error(transparent)]
     Store(#[from] StoreError),

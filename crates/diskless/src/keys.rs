@@ -8,20 +8,13 @@
 //! ```
 use std::fmt;
 
-use ottla_tiered::PartitionId;
-use ottla_wire::Uuid;
+use ottla_ids::{BrokerEpoch, NodeId};
+use ottla_wire::TopicIdPartition;
 
 pub(crate) const SNAPSHOTS: &str = "snapshots/";
 pub(crate) const JOURNALS: &str = "wal/";
 /// A temporary object whose modification time reveals the object store's clock.
 pub(crate) const CLOCK: &str = "snapshots/clock";
-
-/// Identifies a partition by topic ID and index.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct PartitionKey {
-    pub(crate) topic_id: Uuid,
-    pub(crate) index: i32,
-}
 
 /// The unique name of a piece within its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,8 +33,8 @@ pub(crate) enum SnapshotName {
 /// Identifies the journal of one broker in one broker epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JournalId {
-    pub node_id: i32,
-    pub broker_epoch: i64,
+    pub node_id: NodeId,
+    pub broker_epoch: BrokerEpoch,
 }
 
 /// The parsed name of a journal object or start marker.
@@ -51,46 +44,43 @@ pub(crate) enum JournalName {
     Start(u64),
 }
 
-impl PartitionKey {
-    pub(crate) fn of(partition: &PartitionId) -> Self {
-        Self { topic_id: partition.topic_id, index: partition.partition }
-    }
+/// Returns `TOPICID/INDEX`, the partition's directory under [`SNAPSHOTS`].
+pub(crate) fn partition_path(partition: TopicIdPartition) -> impl fmt::Display {
+    fmt::from_fn(move |formatter| {
+        write!(formatter, "{}/{}", partition.topic_id, partition.partition)
+    })
+}
 
-    pub(crate) fn manifests(self) -> String {
-        format!("{SNAPSHOTS}{self}/manifest-")
-    }
+pub(crate) fn manifest_prefix(partition: TopicIdPartition) -> String {
+    format!("{SNAPSHOTS}{}/manifest-", partition_path(partition))
+}
 
-    pub(crate) fn manifest(self, number: u64) -> String {
-        format!("{}{number:020}", self.manifests())
-    }
+pub(crate) fn manifest_key(partition: TopicIdPartition, number: u64) -> String {
+    format!("{}{number:020}", manifest_prefix(partition))
+}
 
-    pub(crate) fn pieces(self) -> String {
-        format!("{SNAPSHOTS}{self}/piece-")
-    }
+pub(crate) fn piece_prefix(partition: TopicIdPartition) -> String {
+    format!("{SNAPSHOTS}{}/piece-", partition_path(partition))
+}
 
-    pub(crate) fn piece(self, id: PieceId) -> String {
-        format!("{}{:020}-{:016x}", self.pieces(), id.number, id.random)
-    }
+pub(crate) fn piece_key(partition: TopicIdPartition, id: PieceId) -> String {
+    format!("{}{:020}-{:016x}", piece_prefix(partition), id.number, id.random)
+}
 
-    pub(crate) fn parse(key: &str) -> Option<(Self, SnapshotName)> {
+impl SnapshotName {
+    pub(crate) fn parse(key: &str) -> Option<(TopicIdPartition, Self)> {
         let (topic_id, rest) = key.strip_prefix(SNAPSHOTS)?.split_once('/')?;
         let (index, name) = rest.split_once('/')?;
         let name = match name.split_once('-')? {
-            ("manifest", number) => SnapshotName::Manifest(number.parse().ok()?),
+            ("manifest", number) => Self::Manifest(number.parse().ok()?),
             ("piece", id) => {
                 let (number, random) = id.split_once('-')?;
                 let random = u64::from_str_radix(random, 16).ok()?;
-                SnapshotName::Piece(PieceId { number: number.parse().ok()?, random })
+                Self::Piece(PieceId { number: number.parse().ok()?, random })
             }
             _ => return None,
         };
-        Some((Self { topic_id: topic_id.parse().ok()?, index: index.parse().ok()? }, name))
-    }
-}
-
-impl fmt::Display for PartitionKey {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}/{}", self.topic_id, self.index)
+        Some((TopicIdPartition::new(topic_id.parse().ok()?, index.parse().ok()?), name))
     }
 }
 

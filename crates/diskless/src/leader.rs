@@ -17,12 +17,14 @@
 //! is therefore in the snapshot, in the claimed part of the journal, or in both.
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
 use ottla_tiered::PartitionId;
+use ottla_wire::TopicIdPartition;
 
 use crate::error::{Error, Result};
 use crate::format::FormatError;
 use crate::journal::Journal;
-use crate::keys::PartitionKey;
+use crate::keys::{manifest_key, manifest_prefix};
 use crate::seams::{Journaled, LeaderLog};
 use crate::snapshot::{
     Claim, Compactions, Manifest, Newest, PieceWriter, Plan, PlanOptions, Rank, Remote,
@@ -38,7 +40,7 @@ pub const LEADER_EPOCH_GAP: i32 = 1_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leadership {
     pub partition: PartitionId,
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// Offset of the metadata image that grants this leadership. A sweep based on an older image
     /// keeps the snapshots.
     pub metadata_offset: i64,
@@ -65,7 +67,7 @@ pub struct Leader<L: LeaderLog> {
     store: Arc<LogStore>,
     log: Arc<L>,
     leadership: Leadership,
-    key: PartitionKey,
+    key: TopicIdPartition,
     rank: Rank,
     ticket: u64,
     is_claiming: bool,
@@ -98,7 +100,7 @@ impl<L: LeaderLog> Leader<L> {
     #[must_use]
     pub fn new(journal: Arc<Journal<L>>, leadership: Leadership, log: Arc<L>) -> Self {
         let store = Arc::clone(&journal.store);
-        let key = PartitionKey::of(&leadership.partition);
+        let key = leadership.partition.key();
         let broker_epoch = journal.id.broker_epoch;
         Self {
             rank: Rank { leader_epoch: leadership.leader_epoch, broker_epoch },
@@ -213,7 +215,7 @@ impl<L: LeaderLog> Leader<L> {
                 return Err(Error::Superseded { leader_epoch: manifest.rank.leader_epoch });
             }
             Newest::Invalid { number, flaw } => {
-                let error = self.store.format_error(&self.key.manifest(*number), flaw.clone());
+                let error = self.store.format_error(&manifest_key(self.key, *number), flaw.clone());
                 if !may_replace_damaged || matches!(flaw, FormatError::Version(_)) {
                     return Err(error);
                 }
@@ -228,7 +230,7 @@ impl<L: LeaderLog> Leader<L> {
         if self.requires_claim && newest.snapshot().is_none_or(|manifest| manifest.claim.is_none())
         {
             return Err(Error::ClaimMissing {
-                url: self.store.parts.store.url(&self.key.manifests()),
+                url: self.store.parts.store.url(&manifest_prefix(self.key)),
             });
         }
         if matches!(newest, Newest::None) {
@@ -315,7 +317,8 @@ impl<L: LeaderLog> Leader<L> {
         let is_restarted = !self.has_committed
             && previous.is_some_and(|it| it.rank.leader_epoch == self.rank.leader_epoch);
         let is_restored = previous.is_some_and(|previous| {
-            self.rank.leader_epoch.saturating_sub(previous.rank.leader_epoch) >= LEADER_EPOCH_GAP
+            self.rank.leader_epoch.0.saturating_sub(previous.rank.leader_epoch.0)
+                >= LEADER_EPOCH_GAP
         });
         let options = PlanOptions {
             previous,

@@ -2,6 +2,7 @@
 //!
 //! If two logs contain the same leader epoch, they are identical up to the smaller of their end
 //! offsets for that epoch.
+use ottla_ids::LeaderEpoch;
 use ottla_log::{EpochStart, Log};
 
 use crate::snapshot::Manifest;
@@ -62,7 +63,7 @@ impl Lineage {
         })
     }
 
-    fn end_of(&self, leader_epoch: i32) -> Option<i64> {
+    fn end_of(&self, leader_epoch: LeaderEpoch) -> Option<i64> {
         let index = self.epochs.binary_search_by_key(&leader_epoch, |at| at.leader_epoch).ok()?;
         Some(self.epochs.get(index + 1).map_or(self.end, |next| next.start_offset))
     }
@@ -103,7 +104,7 @@ impl Lineage {
 
 /// Returns the end offset of the records up to and including `leader_epoch`. The log may already
 /// continue in the same leader's next epoch.
-pub(crate) fn end_in_epoch(log: &Log, leader_epoch: i32) -> i64 {
+pub(crate) fn end_in_epoch(log: &Log, leader_epoch: LeaderEpoch) -> i64 {
     let later = log.leader_epochs().iter().rev().take_while(|at| at.leader_epoch > leader_epoch);
     later.last().map_or(log.log_end_offset(), |first| first.start_offset)
 }

@@ -7,15 +7,17 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use ottla_ids::LeaderEpoch;
 use ottla_log::{Log, RemotePart};
 use ottla_tiered::{LockedLog, PartitionId};
+use ottla_wire::TopicIdPartition;
 use ottla_wire::records::crc32c;
 use parking_lot::Mutex;
 use tokio::sync::SemaphorePermit;
 
 use crate::batches::from_offset;
 use crate::error::{Error, Result};
-use crate::keys::PartitionKey;
+use crate::keys::piece_key;
 use crate::lineage::{Lineage, Local, Repair};
 use crate::snapshot::{Manifest, Piece};
 use crate::storage::{LogStore, REQUESTS_MAX, TRIES_MAX, locked};
@@ -27,7 +29,7 @@ pub struct Stored {
     pub cluster_id: String,
     /// Epoch of the leader that wrote the latest snapshot. A leader with a lower epoch cannot
     /// write.
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// Time of the last change, according to that leader's clock.
     pub as_of_ms: i64,
     pub log_start: i64,
@@ -71,7 +73,7 @@ impl LogStore {
     ///
     /// # Errors
     /// Fails if an object storage request fails or the manifest is corrupt.
-    pub async fn claimed_epoch(&self, partition: &PartitionId) -> Result<Option<i32>> {
+    pub async fn claimed_epoch(&self, partition: &PartitionId) -> Result<Option<LeaderEpoch>> {
         let stored = self.describe(partition).await?;
         Ok(stored.filter(|stored| stored.is_claimed).map(|stored| stored.leader_epoch))
     }
@@ -82,7 +84,7 @@ impl LogStore {
     /// # Errors
     /// The same as for [`LogStore::claimed_epoch`].
     pub async fn describe(&self, partition: &PartitionId) -> Result<Option<Stored>> {
-        let manifest = self.newest_snapshot(PartitionKey::of(partition)).await?;
+        let manifest = self.newest_snapshot(partition.key()).await?;
         Ok(manifest.map(|manifest| Tail::default().after(&manifest)))
     }
 
@@ -94,7 +96,7 @@ impl LogStore {
     /// Fails on object storage errors, log errors and corrupt objects. The call can be retried with
     /// the same log.
     pub async fn rebuild(&self, partition: &PartitionId, log: &mut Log) -> Result<Option<Stored>> {
-        let key = PartitionKey::of(partition);
+        let key = partition.key();
         let log = Offline(Mutex::new(log));
         for _ in 0..TRIES_MAX {
             let Some(manifest) = self.newest_snapshot(key).await? else { return Ok(None) };
@@ -120,7 +122,7 @@ impl LogStore {
     /// may have made that object obsolete.
     pub(crate) async fn unless_replaced(
         &self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         number: u64,
         error: Error,
     ) -> Error {
@@ -138,7 +140,7 @@ impl LogStore {
     /// for the next attempt.
     pub(crate) async fn build(
         &self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         manifest: &Manifest,
         tail: Tail,
         log: &impl LockedLog,
@@ -188,7 +190,7 @@ impl LogStore {
                     // offset. Otherwise, appending more records of the previous epoch would also
                     // remove that epoch's start offset.
                     log.truncate_to(end, self.now_ms())?;
-                    log.append_as_follower(lacking, i32::MAX, self.now_ms())?;
+                    log.append_as_follower(lacking, LeaderEpoch(i32::MAX), self.now_ms())?;
                 }
                 if log.needs_flush_before_roll() {
                     log.flush(self.now_ms())?;
@@ -231,9 +233,9 @@ impl LogStore {
 }
 
 impl Source {
-    pub(crate) fn piece(partition: PartitionKey, piece: &Piece) -> Self {
+    pub(crate) fn piece(partition: TopicIdPartition, piece: &Piece) -> Self {
         let Piece { id, bytes, crc, .. } = *piece;
-        let key = partition.piece(id);
+        let key = piece_key(partition, id);
         let offsets = piece.offsets.clone();
         Self { key, position: 0, bytes, crc, offsets, cached: None }
     }

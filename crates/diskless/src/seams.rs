@@ -1,4 +1,5 @@
 //! Traits that the node implements.
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_tiered::LockedLog;
 use ottla_wire::Uuid;
 
@@ -47,5 +48,5 @@ pub trait ClusterView: Sync {
     fn wants_snapshots(&self, topic_id: Uuid) -> Option<bool>;
 
     /// Returns a broker's epoch, or `None` if it is not registered.
-    fn broker_epoch(&self, node_id: i32) -> Option<i64>;
+    fn broker_epoch(&self, node_id: NodeId) -> Option<BrokerEpoch>;
 }

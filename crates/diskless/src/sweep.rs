@@ -10,11 +10,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use ottla_ids::BrokerEpoch;
+use ottla_wire::TopicIdPartition;
 use tokio::sync::OnceCell;
 
 use crate::error::{Error, Result};
 use crate::journal::Listing;
-use crate::keys::{CLOCK, JOURNALS, JournalId, PartitionKey, SNAPSHOTS, SnapshotName};
+use crate::keys::{
+    CLOCK, JOURNALS, JournalId, SNAPSHOTS, SnapshotName, manifest_key, partition_path,
+};
 use crate::seams::ClusterView;
 use crate::snapshot::{Manifest, Newest};
 use crate::storage::{LogStore, REQUESTS_MAX};
@@ -73,9 +77,9 @@ impl LogStore {
                 journals.entry(id).or_default().add(name, &object);
             }
         }
-        let mut folders: BTreeMap<PartitionKey, PartitionObjects> = BTreeMap::new();
+        let mut folders: BTreeMap<TopicIdPartition, PartitionObjects> = BTreeMap::new();
         for object in self.list(SNAPSHOTS).await? {
-            if let Some((key, name)) = PartitionKey::parse(&object.key) {
+            if let Some((key, name)) = SnapshotName::parse(&object.key) {
                 let folder = folders.entry(key).or_default();
                 folder.modified_ms = folder.modified_ms.max(object.modified_ms);
                 folder.objects.push((name, object.key));
@@ -109,19 +113,25 @@ impl LogStore {
 }
 
 impl<View: ClusterView> Sweep<'_, View> {
-    async fn partition(&self, key: PartitionKey, folder: PartitionObjects) -> Result<(u64, Needs)> {
+    async fn partition(
+        &self,
+        key: TopicIdPartition,
+        folder: PartitionObjects,
+    ) -> Result<(u64, Needs)> {
         let store = self.store;
         let is_wanted = self.cluster.wants_snapshots(key.topic_id);
         let manifest = match self.newest(key, &folder).await? {
             Newest::Whole(manifest) => manifest,
             Newest::Invalid { number, flaw } => {
-                return Err(store.format_error(&key.manifest(number), flaw));
+                return Err(store.format_error(&manifest_key(key, number), flaw));
             }
             // The last manifest of a topic that exists is never deleted, so it was lost, and the pieces may be the only
             // copy of their records.
             Newest::None if is_wanted == Some(true) => {
                 let detail = "the partition has pieces, but no manifest; put the manifest back, or delete the folder";
-                return Err(store.unreadable(&format!("{SNAPSHOTS}{key}/"), detail));
+                return Err(
+                    store.unreadable(&format!("{SNAPSHOTS}{}/", partition_path(key)), detail)
+                );
             }
             // A leader writes a manifest before its first piece, so these pieces are from delayed
             // requests.
@@ -155,7 +165,7 @@ impl<View: ClusterView> Sweep<'_, View> {
         Ok((deleted, Needs::Journal(None)))
     }
 
-    async fn newest(&self, key: PartitionKey, folder: &PartitionObjects) -> Result<Newest> {
+    async fn newest(&self, key: TopicIdPartition, folder: &PartitionObjects) -> Result<Newest> {
         let numbers = folder.objects.iter().filter_map(|(name, _)| match name {
             SnapshotName::Manifest(number) => Some(*number),
             SnapshotName::Piece(_) => None,
@@ -172,7 +182,7 @@ impl<View: ClusterView> Sweep<'_, View> {
         // A broker epoch is an offset of the metadata log.
         let is_over = match self.cluster.broker_epoch(id.node_id) {
             Some(epoch) => epoch > id.broker_epoch,
-            None => self.cluster.metadata_offset() > id.broker_epoch,
+            None => BrokerEpoch(self.cluster.metadata_offset()) > id.broker_epoch,
         };
         if !is_unclaimed {
             return self.store.trim_journal(id, listing, listing.start()).await;

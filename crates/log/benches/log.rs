@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
+use ottla_ids::LeaderEpoch;
 use ottla_log::{
     AppendOrigin, CleanerMemory, CleanupPolicy, FullSpeed, Isolation, LeaderAppend, Log, LogConfig,
     OpenLog, ReadOptions, Verification,
@@ -25,7 +26,7 @@ fn batch(count: i64) -> Bytes {
 
 fn options() -> LeaderAppend {
     LeaderAppend {
-        leader_epoch: 0,
+        leader_epoch: LeaderEpoch(0),
         now_ms: 0,
         transaction_version: 0,
         verification: Verification::NotRequired,

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use ottla_wire::TopicPartition;
 use ottla_world::Disk;
 use ottla_world::disk::{replace_file, replace_file_unsynced};
 use ottla_world::lines;
 
 use crate::error::{Error, Result};
-use crate::names::TopicPartition;
 
 /// Size limit, orders of magnitude larger than any real checkpoint.
 const BYTES_MAX: u64 = 256 << 20;

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
 use ottla_world::{Disk, lines};
 
 use crate::checkpoint::{Durability, read_lines, write_lines};
@@ -19,7 +20,7 @@ pub(crate) const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochEnd {
     /// The largest epoch in the log that is less than or equal to the requested epoch.
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// The offset after its last record.
     pub end_offset: i64,
 }
@@ -28,7 +29,7 @@ pub struct EpochEnd {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochStart {
     /// Leader epoch.
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// Offset of its first record.
     pub start_offset: i64,
 }
@@ -132,7 +133,7 @@ impl LeaderEpochs {
 
     /// Records that `leader_epoch` starts at `start_offset`. Conflicting entries are removed,
     /// because their records were truncated.
-    pub(crate) fn assign(&mut self, leader_epoch: i32, start_offset: i64) -> Result<()> {
+    pub(crate) fn assign(&mut self, leader_epoch: LeaderEpoch, start_offset: i64) -> Result<()> {
         self.announce(leader_epoch, start_offset);
         self.write_announced()
     }
@@ -140,7 +141,7 @@ impl LeaderEpochs {
     /// Like `assign`, but tolerates a full disk. Used for records that are already in the log.
     pub(crate) fn assign_unless_full(
         &mut self,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         start_offset: i64,
     ) -> Result<()> {
         self.announce(leader_epoch, start_offset);
@@ -150,7 +151,7 @@ impl LeaderEpochs {
     /// Adds an epoch that has no records yet, in memory only. The file is written with the epoch's
     /// first records or before the next sync, so a node with thousands of logs writes none of these
     /// files at startup.
-    pub(crate) fn announce(&mut self, leader_epoch: i32, start_offset: i64) {
+    pub(crate) fn announce(&mut self, leader_epoch: LeaderEpoch, start_offset: i64) {
         if let Some(latest) = self.latest()
             && latest.leader_epoch == leader_epoch
             && latest.start_offset <= start_offset
@@ -200,9 +201,9 @@ impl LeaderEpochs {
     }
 
     /// Returns the end of `leader_epoch` in a log whose end offset is `log_end`.
-    pub(crate) fn end_of(&self, leader_epoch: i32, log_end: i64) -> Option<EpochEnd> {
+    pub(crate) fn end_of(&self, leader_epoch: LeaderEpoch, log_end: i64) -> Option<EpochEnd> {
         // As in Kafka, -1 is the undefined epoch, and lower values precede every epoch.
-        if leader_epoch == -1 {
+        if leader_epoch == LeaderEpoch::NONE {
             return None;
         }
         if self.latest().is_some_and(|latest| latest.leader_epoch == leader_epoch) {
@@ -215,7 +216,7 @@ impl LeaderEpochs {
     }
 
     /// Returns the leader epoch in which `offset` was written.
-    pub(crate) fn epoch_of(&self, offset: i64) -> Option<i32> {
+    pub(crate) fn epoch_of(&self, offset: i64) -> Option<LeaderEpoch> {
         let after = self.entries.partition_point(|entry| entry.start_offset <= offset);
         after.checked_sub(1).map(|index| self.entries[index].leader_epoch)
     }
@@ -295,25 +296,25 @@ mod tests {
     fn epochs(entries: &[(i32, i64)]) -> LeaderEpochs {
         let mut epochs = LeaderEpochs::empty(Arc::new(MemoryDisk::new(1)), Path::new("/"));
         for (leader_epoch, start_offset) in entries {
-            epochs.assign(*leader_epoch, *start_offset).unwrap();
+            epochs.assign(LeaderEpoch(*leader_epoch), *start_offset).unwrap();
         }
         epochs
     }
 
     fn pairs(epochs: &LeaderEpochs) -> Vec<(i32, i64)> {
-        epochs.entries.iter().map(|entry| (entry.leader_epoch, entry.start_offset)).collect()
+        epochs.entries.iter().map(|entry| (entry.leader_epoch.0, entry.start_offset)).collect()
     }
 
     #[test]
     fn announced_epoch_is_written_with_its_first_records() {
         let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new(1));
         let mut epochs = LeaderEpochs::empty(Arc::clone(&disk), Path::new("/"));
-        epochs.assign(1, 0).unwrap();
-        epochs.announce(2, 10);
-        epochs.announce(3, 10);
+        epochs.assign(LeaderEpoch(1), 0).unwrap();
+        epochs.announce(LeaderEpoch(2), 10);
+        epochs.announce(LeaderEpoch(3), 10);
         let in_file = || pairs(&LeaderEpochs::open(Arc::clone(&disk), Path::new("/")).unwrap());
         assert_eq!((pairs(&epochs), in_file()), (vec![(1, 0), (3, 10)], vec![(1, 0)]));
-        epochs.assign(3, 10).unwrap();
+        epochs.assign(LeaderEpoch(3), 10).unwrap();
         assert_eq!(in_file(), [(1, 0), (3, 10)]);
     }
 
@@ -343,11 +344,13 @@ mod tests {
             (5, Some((5, 33))),
             (6, None),
         ] {
-            let found = epochs.end_of(asked, 33).map(|end| (end.leader_epoch, end.end_offset));
+            let found = epochs
+                .end_of(LeaderEpoch(asked), 33)
+                .map(|end| (end.leader_epoch.0, end.end_offset));
             assert_eq!(found, expected, "{asked}");
         }
         for (offset, expected) in [(4, None), (5, Some(2)), (19, Some(3)), (100, Some(5))] {
-            assert_eq!(epochs.epoch_of(offset), expected, "{offset}");
+            assert_eq!(epochs.epoch_of(offset), expected.map(LeaderEpoch), "{offset}");
         }
     }
 
@@ -376,7 +379,7 @@ mod tests {
     fn epoch_file_has_kafkas_format() {
         let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new(1));
         let mut epochs = LeaderEpochs::empty(Arc::clone(&disk), Path::new("/"));
-        epochs.assign(3, 7).unwrap();
+        epochs.assign(LeaderEpoch(3), 7).unwrap();
         assert!(epochs.take_unsynced() && !epochs.take_unsynced());
         let path = Path::new("/leader-epoch-checkpoint");
         let bytes = ottla_world::disk::read_file(disk.as_ref(), path, 100).unwrap();

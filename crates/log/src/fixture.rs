@@ -2,6 +2,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_wire::records::{BatchOptions, EndTransactionMarker};
 use ottla_world::Disk;
 use ottla_world::memory::MemoryDisk;
@@ -22,7 +23,7 @@ pub(crate) fn disk(seed: u64) -> MemoryDisk {
 /// Returns options for an append in `leader_epoch` without transaction verification.
 pub(crate) fn leader(leader_epoch: i32) -> LeaderAppend {
     LeaderAppend {
-        leader_epoch,
+        leader_epoch: LeaderEpoch(leader_epoch),
         now_ms: NOW,
         transaction_version: 0,
         verification: Verification::NotRequired,

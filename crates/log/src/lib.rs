@@ -46,8 +46,8 @@ pub use log::{
     RecoveryWatch, RemotePart, SegmentIndexes, SegmentSummary, SliceBatch, SliceBatches, TableHold,
     TablePosition, Tiering, TimestampOffset, UnopenedLog,
 };
-pub use names::TopicPartition;
-pub use ottla_wal::{Commit, Committed, Journal, JournalSize, JournalStats, LogKey, Replay};
+pub use names::parse_directory_name;
+pub use ottla_wal::{Commit, Committed, Journal, JournalSize, JournalStats, Replay};
 pub use ottla_wire::records::TimestampType;
 pub use ottla_world::Descriptors;
 pub use producers::ActiveProducer;

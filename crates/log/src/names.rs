@@ -1,45 +1,20 @@
 //! Names of partitions and of the directories and files that hold them.
-use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// A topic name and partition index.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct TopicPartition {
-    /// Name of the topic.
-    pub topic: String,
-    /// Zero-based partition index.
-    pub partition: i32,
-}
+use ottla_wire::TopicPartition;
 
-impl TopicPartition {
-    /// Creates an identifier from a topic name and partition index.
-    pub fn new(topic: impl Into<String>, partition: i32) -> TopicPartition {
-        TopicPartition { topic: topic.into(), partition }
+/// Parses the directory name of a log (`<topic>-<partition>`) or future log
+/// (`<topic>-<partition>.<unique>-future`).
+pub fn parse_directory_name(name: &str) -> Option<TopicPartition> {
+    let name = match name.strip_suffix(FUTURE_SUFFIX) {
+        Some(copy) => copy.rsplit_once('.')?.0,
+        None => name,
+    };
+    let (topic, partition) = name.rsplit_once('-')?;
+    if topic.is_empty() || partition.is_empty() || !partition.bytes().all(|b| b.is_ascii_digit()) {
+        return None;
     }
-
-    /// Parses the directory name of a log (`<topic>-<partition>`) or future log
-    /// (`<topic>-<partition>.<unique>-future`).
-    pub fn from_directory_name(name: &str) -> Option<TopicPartition> {
-        let name = match name.strip_suffix(FUTURE_SUFFIX) {
-            Some(copy) => copy.rsplit_once('.')?.0,
-            None => name,
-        };
-        let (topic, partition) = name.rsplit_once('-')?;
-        if topic.is_empty()
-            || partition.is_empty()
-            || !partition.bytes().all(|b| b.is_ascii_digit())
-        {
-            return None;
-        }
-        Some(TopicPartition::new(topic, partition.parse().ok()?))
-    }
-}
-
-/// Formats the partition as `<topic>-<partition>`, as in directory names and Kafka's messages.
-impl fmt::Display for TopicPartition {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}-{}", self.topic, self.partition)
-    }
+    Some(TopicPartition::new(topic, partition.parse().ok()?))
 }
 
 /// Kind of a file in a partition's directory, by its suffix.
@@ -121,7 +96,7 @@ mod tests {
             ("topic-0-future", None),
         ] {
             let expected = expected.map(|(topic, partition)| TopicPartition::new(topic, partition));
-            assert_eq!(TopicPartition::from_directory_name(name), expected, "{name}");
+            assert_eq!(parse_directory_name(name), expected, "{name}");
         }
     }
 

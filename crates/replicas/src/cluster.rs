@@ -8,23 +8,22 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::MetadataImage;
-use ottla_wire::Uuid;
+use ottla_time::MonotonicTime;
+use ottla_wire::TopicIdPartition;
 use ottla_world::Clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::handovers::Handovers;
-use crate::log_store::{Failovers, LogStoreManager};
+use crate::object_storage::{Failovers, LogStoreManager};
 use crate::remote::RemoteLogManager;
 use crate::throttles::Throttles;
 
-/// A partition by topic id and index.
-pub(crate) type PartitionId = (Uuid, i32);
-
 /// The context shared by all partitions on a broker.
 pub(crate) struct Cluster {
-    pub broker_id: i32,
+    pub broker_id: NodeId,
     /// `replica.lag.time.max.ms`.
     pub lag_max: Duration,
     pub throttles: Throttles,
@@ -41,7 +40,7 @@ pub(crate) struct Cluster {
     image: ArcSwap<MetadataImage>,
     /// Partitions with an ISR change that the controller has not decided yet. Bounded by the number
     /// of partitions.
-    proposing: Mutex<BTreeSet<PartitionId>>,
+    proposing: Mutex<BTreeSet<TopicIdPartition>>,
     proposed: Notify,
     log_start_raised: Notify,
 }
@@ -57,7 +56,7 @@ impl fmt::Debug for Cluster {
 
 impl Cluster {
     /// Creates a context with empty metadata.
-    pub fn new(broker_id: i32, lag_max: Duration, clock: Arc<dyn Clock>) -> Self {
+    pub fn new(broker_id: NodeId, lag_max: Duration, clock: Arc<dyn Clock>) -> Self {
         Self {
             broker_id,
             lag_max,
@@ -106,38 +105,39 @@ impl Cluster {
     }
 
     /// Returns the monotonic time, for measuring replica lag.
-    pub fn now(&self) -> Duration {
-        self.clock.monotonic()
+    pub fn now(&self) -> MonotonicTime {
+        self.clock.monotonic_time()
     }
 
     /// Returns this broker's epoch, or -1 if its registration is not in the metadata yet.
-    pub fn own_epoch(&self) -> i64 {
-        self.image().broker(self.broker_id).map_or(-1, |broker| broker.epoch)
+    pub fn own_epoch(&self) -> BrokerEpoch {
+        self.image().broker(self.broker_id).map_or(BrokerEpoch::NONE, |broker| broker.epoch)
     }
 
     /// Returns true if a broker that fetched with broker epoch `epoch` may join the ISR. It must be
     /// unfenced, not shutting down, and registered with that epoch, because a restarted broker may
     /// have lost unflushed records (KIP-903).
-    pub fn may_join(&self, broker: i32, epoch: i64) -> bool {
+    pub fn may_join(&self, broker: NodeId, epoch: BrokerEpoch) -> bool {
         let image = self.image();
-        image
-            .broker(broker)
-            .is_some_and(|broker| broker.is_active() && (epoch == -1 || epoch == broker.epoch))
+        image.broker(broker).is_some_and(|broker| {
+            broker.is_active() && (epoch == BrokerEpoch::NONE || epoch == broker.epoch)
+        })
     }
 
     /// Returns true if `epoch` is older than the broker's epoch in the metadata.
-    pub fn is_former(&self, broker: i32, epoch: i64) -> bool {
-        epoch != -1 && self.image().broker(broker).is_some_and(|broker| broker.epoch > epoch)
+    pub fn is_former(&self, broker: NodeId, epoch: BrokerEpoch) -> bool {
+        epoch != BrokerEpoch::NONE
+            && self.image().broker(broker).is_some_and(|broker| broker.epoch > epoch)
     }
 
     /// Queues a partition that has an ISR change for the controller.
-    pub fn propose(&self, partition: PartitionId) {
+    pub fn propose(&self, partition: TopicIdPartition) {
         self.proposing.lock().insert(partition);
         self.proposed.notify_one();
     }
 
     /// Dequeues all partitions with a pending ISR change.
-    pub fn take_proposing(&self) -> BTreeSet<PartitionId> {
+    pub fn take_proposing(&self) -> BTreeSet<TopicIdPartition> {
         std::mem::take(&mut self.proposing.lock())
     }
 

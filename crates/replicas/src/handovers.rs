@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use ottla_time::MonotonicTime;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -19,19 +20,19 @@ const SETTLING_WAIT: Duration = Duration::from_millis(20);
 #[derive(Debug, Default)]
 pub(crate) struct Handovers {
     /// The monotonic time at which the settling period ends.
-    settled_at: Mutex<Duration>,
+    settled_at: Mutex<MonotonicTime>,
     began: Notify,
 }
 
 impl Handovers {
     /// Starts a settling period because this broker became the leader of a replicated partition or
     /// deleted records from it.
-    pub fn note(&self, now: Duration) {
+    pub fn note(&self, now: MonotonicTime) {
         *self.settled_at.lock() = now + SETTLING;
     }
 
     /// Completes the followers' waiting fetches during a settling period.
-    pub fn announce(&self, now: Duration) {
+    pub fn announce(&self, now: MonotonicTime) {
         if self.is_settling(now) {
             self.began.notify_waiters();
         }
@@ -43,11 +44,11 @@ impl Handovers {
     }
 
     /// Returns the limit on a follower's fetch wait, or `None` if the requested wait applies.
-    pub fn wait_max(&self, now: Duration) -> Option<Duration> {
+    pub fn wait_max(&self, now: MonotonicTime) -> Option<Duration> {
         self.is_settling(now).then_some(SETTLING_WAIT)
     }
 
-    fn is_settling(&self, now: Duration) -> bool {
+    fn is_settling(&self, now: MonotonicTime) -> bool {
         now < *self.settled_at.lock()
     }
 }
@@ -59,7 +60,7 @@ mod tests {
     #[test]
     fn fetches_wait_shortly_until_the_followers_know() {
         let handovers = Handovers::default();
-        let at = Duration::from_secs(5);
+        let at = MonotonicTime(Duration::from_secs(5));
         assert_eq!(handovers.wait_max(at), None);
         handovers.note(at);
         assert_eq!(handovers.wait_max(at), Some(SETTLING_WAIT));

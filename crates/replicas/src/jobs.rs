@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use ottla_supervision::{Job, JobKind, JobMonitor};
+use ottla_wire::TopicPartition;
 
 const CREATION: JobKind = JobKind {
     name: "log-creation",
@@ -104,7 +105,7 @@ impl LogJobs {
     }
 
     /// Clears the failures of a partition that this broker no longer hosts.
-    pub fn forget(&self, partition: &ottla_log::TopicPartition) {
+    pub fn forget(&self, partition: &TopicPartition) {
         for job in [&self.creation, &self.deletion, &self.retention, &self.moves, &self.flush] {
             job.succeeded(partition);
         }

@@ -13,7 +13,7 @@
 //! - [`cluster`]: broker-wide state that partitions share
 //! - `handovers`: shorter fetch waits after a leader change
 //! - `remote`: tiered storage, which copies segments to object storage and reads them back
-//! - `log_store`: partition snapshots in object storage, and the journal of diskless topics
+//! - `object_storage`: partition snapshots in object storage, and the journal of diskless topics
 //! - `throttles`: replication quotas
 //! - [`waiters`]: wakes long polls and `acks=all` requests
 //! - [`cleaner`]: log compaction
@@ -25,7 +25,7 @@ pub mod fetch_session;
 mod fetchers;
 mod handovers;
 mod jobs;
-mod log_store;
+mod object_storage;
 mod partition;
 mod remote;
 mod replica_manager;
@@ -37,7 +37,7 @@ pub mod fixture;
 
 pub use cleaner::{Cleaner, Report};
 pub use fetchers::{BrokerConnections, BrokerListener, ConnectionFailure, FetcherConfig};
-pub use log_store::{LogStoreCounts, LogStoreParts, LogStoreReport, StoredTopicReport};
+pub use object_storage::{LogStoreCounts, LogStoreParts, LogStoreReport, StoredTopicReport};
 pub use partition::{
     Append, AppendFailure, Counters, Counts, Deletion, Fetch, Fetched, FutureUsage, InSyncDecision,
     InSyncProposal, OffsetQuery, Partition, PartitionRequest, ReadableFollower, SettingsSource,

@@ -7,8 +7,10 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::BrokerValues;
+use ottla_time::MonotonicTime;
 use parking_lot::{Mutex, RwLock};
 
 /// How far traffic may run ahead of the rate. Without a burst allowance, every response would be
@@ -41,7 +43,7 @@ pub(crate) struct Throttle {
     bytes_per_second_max: AtomicI64,
     by_topic: RwLock<HashMap<String, Throttled>>,
     /// The monotonic time at which the bytes transferred so far are within the rate.
-    paid_until: Mutex<Duration>,
+    paid_until: Mutex<MonotonicTime>,
 }
 
 /// The partitions of a topic that are throttled on this broker.
@@ -60,7 +62,7 @@ impl Throttles {
     }
 
     /// Applies a topic's throttled replica lists to this broker.
-    pub fn configure_topic(&self, image: &MetadataImage, topic: &str, broker_id: i32) {
+    pub fn configure_topic(&self, image: &MetadataImage, topic: &str, broker_id: NodeId) {
         let own = image.configs.topic(topic);
         let named = |key: &str| own.and_then(|own| own.get(key)).map(String::as_str);
         self.leader.set_replicas(topic, named(LEADER_REPLICAS), broker_id);
@@ -82,7 +84,7 @@ impl Default for Throttle {
 impl Throttle {
     /// Returns how long a partition must wait before transferring more, or `None` if it can
     /// proceed.
-    pub fn wait(&self, topic: &str, partition: i32, now: Duration) -> Option<Duration> {
+    pub fn wait(&self, topic: &str, partition: i32, now: MonotonicTime) -> Option<Duration> {
         if !self.applies_to(topic, partition) {
             return None;
         }
@@ -90,14 +92,14 @@ impl Throttle {
             NO_LIMIT => None,
             0 => Some(STOPPED),
             _ => {
-                let wait = self.paid_until.lock().saturating_sub(now + BURST);
+                let wait = self.paid_until.lock().duration_since(now + BURST);
                 (!wait.is_zero()).then_some(wait)
             }
         }
     }
 
     /// Charges bytes transferred for a partition.
-    pub fn spend(&self, topic: &str, partition: i32, bytes: usize, now: Duration) {
+    pub fn spend(&self, topic: &str, partition: i32, bytes: usize, now: MonotonicTime) {
         let rate = self.bytes_per_second_max.load(Ordering::Relaxed);
         if matches!(rate, 0 | NO_LIMIT) || !self.applies_to(topic, partition) {
             return;
@@ -120,11 +122,11 @@ impl Throttle {
             != bytes_per_second_max
         {
             // Do not carry over debt from the old rate.
-            *self.paid_until.lock() = Duration::ZERO;
+            *self.paid_until.lock() = MonotonicTime::ZERO;
         }
     }
 
-    fn set_replicas(&self, topic: &str, named: Option<&str>, broker_id: i32) {
+    fn set_replicas(&self, topic: &str, named: Option<&str>, broker_id: NodeId) {
         let throttled = named.and_then(|named| Throttled::read(named, broker_id));
         if throttled.is_none() && !self.is_used.load(Ordering::Relaxed) {
             return;
@@ -141,7 +143,7 @@ impl Throttle {
 impl Throttled {
     /// Parses `*` or a list of `partition:broker` pairs. Returns `None` if no replica on this
     /// broker is listed.
-    fn read(text: &str, broker_id: i32) -> Option<Self> {
+    fn read(text: &str, broker_id: NodeId) -> Option<Self> {
         if text.trim() == "*" {
             return Some(Self::All);
         }
@@ -149,7 +151,7 @@ impl Throttled {
             .split(',')
             .filter_map(|pair| {
                 let (partition, broker) = pair.trim().split_once(':')?;
-                let broker: i32 = broker.trim().parse().ok()?;
+                let broker: NodeId = broker.trim().parse().ok()?;
                 partition.trim().parse().ok().filter(|_| broker == broker_id)
             })
             .collect();
@@ -165,7 +167,7 @@ mod tests {
 
     fn throttle(named: &str, rate: i64) -> Throttle {
         let throttle = Throttle::default();
-        throttle.set_replicas("t", Some(named), 1);
+        throttle.set_replicas("t", Some(named), NodeId(1));
         throttle.set_rate(rate);
         throttle
     }
@@ -173,9 +175,9 @@ mod tests {
     #[test]
     fn named_replicas_keep_to_the_rate_on_average() {
         let throttle = throttle("0:1, 1:2", 1_000_000);
-        let mut now = Duration::ZERO;
+        let mut now = MonotonicTime::ZERO;
         let mut sent = 0;
-        while now < 100 * SECOND {
+        while now.0 < 100 * SECOND {
             match throttle.wait("t", 0, now) {
                 Some(wait) => now += wait,
                 None => {
@@ -193,16 +195,20 @@ mod tests {
     #[test]
     fn limits_end_with_their_configuration() {
         let throttle = throttle("*", 0);
-        assert_eq!(throttle.wait("t", 7, SECOND), Some(STOPPED));
+        assert_eq!(throttle.wait("t", 7, MonotonicTime(SECOND)), Some(STOPPED));
         throttle.set_rate(10);
-        throttle.spend("t", 7, 1_000, SECOND);
-        assert_eq!(throttle.wait("t", 7, SECOND), Some(99 * SECOND));
+        throttle.spend("t", 7, 1_000, MonotonicTime(SECOND));
+        assert_eq!(throttle.wait("t", 7, MonotonicTime(SECOND)), Some(99 * SECOND));
         throttle.set_rate(1_000_000);
-        assert_eq!(throttle.wait("t", 7, SECOND), None, "the old rate's debt is gone");
+        assert_eq!(
+            throttle.wait("t", 7, MonotonicTime(SECOND)),
+            None,
+            "the old rate's debt is gone"
+        );
         throttle.set_rate(0);
-        throttle.set_replicas("t", None, 1);
-        assert_eq!(throttle.wait("t", 7, SECOND), None);
-        throttle.set_replicas("t", Some(""), 1);
+        throttle.set_replicas("t", None, NodeId(1));
+        assert_eq!(throttle.wait("t", 7, MonotonicTime(SECOND)), None);
+        throttle.set_replicas("t", Some(""), NodeId(1));
         assert!(!throttle.is_used.load(Ordering::Relaxed));
     }
 }

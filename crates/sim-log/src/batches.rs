@@ -2,6 +2,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_log::{Isolation, Log, ReadOptions};
 use ottla_wire::records::{
     BatchBuilder, BatchOptions, BatchView, BatchViews, Compression, EndTransactionMarker,
@@ -36,7 +37,7 @@ impl fmt::Debug for Record {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Producer {
     pub id: i64,
-    pub epoch: i16,
+    pub epoch: ProducerEpoch,
     pub base_sequence: i32,
 }
 
@@ -45,7 +46,7 @@ pub struct Producer {
 pub struct Batch {
     pub base_offset: i64,
     pub last_offset: i64,
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     pub producer: Option<Producer>,
     pub is_transactional: bool,
     /// For a transaction marker, whether it is a commit.
@@ -73,10 +74,10 @@ impl Batch {
         let no_producer = BatchOptions::default();
         let mut builder = BatchBuilder::new(BatchOptions {
             base_offset: if with_offsets { self.base_offset } else { 0 },
-            partition_leader_epoch: if with_offsets { self.leader_epoch } else { -1 },
+            partition_leader_epoch: if with_offsets { self.leader_epoch.0 } else { -1 },
             compression,
             producer_id: self.producer.map_or(no_producer.producer_id, |producer| producer.id),
-            producer_epoch: self.producer.map_or(no_producer.producer_epoch, |known| known.epoch),
+            producer_epoch: self.producer.map_or(no_producer.producer_epoch, |known| known.epoch.0),
             base_sequence: self
                 .producer
                 .map_or(no_producer.base_sequence, |producer| producer.base_sequence),
@@ -119,10 +120,10 @@ impl Batch {
         Ok(Batch {
             base_offset: view.base_offset,
             last_offset: view.last_offset(),
-            leader_epoch: view.partition_leader_epoch,
+            leader_epoch: LeaderEpoch(view.partition_leader_epoch),
             producer: view.has_producer_id().then_some(Producer {
                 id: view.producer_id,
-                epoch: view.producer_epoch,
+                epoch: ProducerEpoch(view.producer_epoch),
                 base_sequence: view.base_sequence,
             }),
             is_transactional: view.is_transactional(),

@@ -1,6 +1,7 @@
 //! The model of a partition: the batches that were sent, and which of them must survive.
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_log::{Durability, Log};
 
 use crate::batches::{Batch, Record};
@@ -22,7 +23,7 @@ pub struct Sent {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Client {
     /// Epoch of the last batch or marker.
-    pub epoch: i16,
+    pub epoch: ProducerEpoch,
     /// The next sequence number.
     pub next_sequence: i32,
     /// First offset of the open transaction.
@@ -36,7 +37,7 @@ pub struct Client {
 impl Client {
     /// A new producer.
     pub const UNKNOWN: Client =
-        Client { epoch: 0, next_sequence: 0, open: None, last: None, heard_ms: 0 };
+        Client { epoch: ProducerEpoch(0), next_sequence: 0, open: None, last: None, heard_ms: 0 };
 
     /// Returns whether the log may have expired this producer. There is some slack, because the
     /// cleaner may have removed the producer's latest records, which are a few milliseconds newer
@@ -98,7 +99,7 @@ pub struct History {
     /// Runs of the cleaner.
     pub cleanings: Vec<Cleaning>,
     /// The leader's epoch.
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// Whether a crash has left a gap that looks like compaction. The cleanup policy must not
     /// change after that.
     pub has_holes: bool,

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_log::{Durability, Error, LoadOptions, Log, LogConfig, LogDirectory, TopicPartition};
-use ottla_wire::Uuid;
+use ottla_ids::BrokerEpoch;
+use ottla_log::{Durability, Error, LoadOptions, Log, LogConfig, LogDirectory};
+use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Disk;
 
 use crate::batches::read_all;
@@ -54,7 +55,7 @@ impl Simulation {
             self.check_survivors(index, &log, before)?;
             let partition = &mut self.partitions[index];
             // The controller has elected a leader again.
-            partition.history.leader_epoch += 1;
+            partition.history.leader_epoch = partition.history.leader_epoch.next();
             partition.log = Some(log);
         }
         self.directory = Some(directory);
@@ -183,7 +184,7 @@ impl Simulation {
             .and_then(|()| directory.checkpoint_recovery_points(&recovery_points))
             .and_then(|()| directory.checkpoint_log_start_offsets(&log_starts))
             .and_then(|()| journal.map_or(Ok(()), |journal| Ok(journal.close()?)))
-            .and_then(|()| directory.mark_clean_shutdown(1));
+            .and_then(|()| directory.mark_clean_shutdown(BrokerEpoch(1)));
         written.map_err(|error| self.fault("writing the last checkpoints", &error))?;
         for partition in &mut self.partitions {
             let start = log_starts.get(&partition.name);

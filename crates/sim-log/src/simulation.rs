@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_log::{
-    DOUBT_FILE, Durability, Log, LogConfig, LogDirectory, OffsetsByPartition, TopicPartition,
-};
+use ottla_log::{DOUBT_FILE, Durability, Log, LogConfig, LogDirectory, OffsetsByPartition};
 use ottla_sim::Dice;
+use ottla_wire::TopicPartition;
 use ottla_world::Disk;
 use ottla_world::memory::{Faults, MemoryDisk};
 
@@ -305,10 +304,12 @@ impl Simulation {
             // A failed sync may have lost data that the page cache still shows, so treat it like a
             // power loss.
             self.is_unchecked |= !failed_syncs.is_empty();
-            match self.is_unchecked {
-                true => Ending::PowerLost,
-                false if closed => Ending::Closed,
-                false => Ending::Killed,
+            if self.is_unchecked {
+                Ending::PowerLost
+            } else if closed {
+                Ending::Closed
+            } else {
+                Ending::Killed
             }
         } else {
             self.disk.crash();

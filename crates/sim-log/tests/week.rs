@@ -3,6 +3,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::{
     AppendOrigin, CleanerMemory, CleanupPolicy, FullSpeed, LeaderAppend, Log, LogConfig, OpenLog,
     Verification,
@@ -51,7 +52,7 @@ impl Kept {
             .append(now_ms, Some(key.as_bytes()), Some(&[7; 100]), &[])
             .expect("nothing fails here");
         let options = LeaderAppend {
-            leader_epoch: 0,
+            leader_epoch: LeaderEpoch(0),
             now_ms,
             transaction_version: 0,
             verification: Verification::NotRequired,

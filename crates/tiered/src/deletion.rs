@@ -9,6 +9,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::LeaderEpoch;
 use ottla_wire::Uuid;
 
 use crate::error::{Error, Result};
@@ -29,7 +30,7 @@ const LATE_MAX: Duration = Duration::from_secs(30 * 60);
 pub struct Deleter {
     storage: Arc<RemoteStorage>,
     partition: PartitionId,
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     /// Segments whose objects have been deleted once, but for which late writes are still possible.
     emptied: HashSet<Uuid>,
 }
@@ -46,7 +47,7 @@ impl Deleter {
     pub(crate) fn new(
         storage: Arc<RemoteStorage>,
         partition: PartitionId,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
     ) -> Self {
         Self { storage, partition, leader_epoch, emptied: HashSet::new() }
     }

@@ -2,6 +2,7 @@
 //! replica from remote storage.
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::{EpochEnd, EpochStart, RemotePart, SegmentIndexes};
 
 use crate::error::{Error, Result};
@@ -50,7 +51,7 @@ impl RemoteStorage {
         partition: &PartitionId,
         log: &impl LockedLog,
         leader: LeaderStart,
-        epoch_end: impl Fn(i32) -> Answer,
+        epoch_end: impl Fn(LeaderEpoch) -> Answer,
     ) -> Result<i64>
     where
         Answer: Future<Output = std::result::Result<Option<EpochEnd>, String>>,
@@ -104,7 +105,8 @@ impl RemoteStorage {
             with_tiered(log, |log| Ok(log.lacks_remote_epochs().then(|| Lineage::of(log))))?;
         let Some(lineage) = lacking else { return Ok(()) };
         let offset = lineage.local_start - 1;
-        let known = lineage.epochs.first().map_or(i32::MAX, |first| first.leader_epoch);
+        let known =
+            lineage.epochs.first().map_or(LeaderEpoch(i32::MAX), |first| first.leader_epoch);
         let found = self.catalogue().with_index(partition, |index| {
             let with_epoch = index.finished_at(offset).filter_map(|segment| {
                 let epoch =

@@ -5,6 +5,7 @@
 //! is therefore either complete or corrupt, but never partially copied or deleted.
 use std::collections::BTreeMap;
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{EpochStart, RemotePart};
 use ottla_object_store::{Object, ObjectStore, list_all};
 use ottla_wire::Uuid;
@@ -90,7 +91,11 @@ impl FoundSegments {
 
     /// Returns the events that register these segments. The partition's leader later deletes the
     /// unfinished segments.
-    pub fn events(&self, partition: &PartitionId, broker_id: i32) -> impl Iterator<Item = Event> {
+    pub fn events(
+        &self,
+        partition: &PartitionId,
+        broker_id: NodeId,
+    ) -> impl Iterator<Item = Event> {
         let event = move |found: &FoundSegment, change| Event {
             partition: partition.clone(),
             broker_id,
@@ -139,7 +144,7 @@ fn named(start_offset: i64, id: Uuid) -> RemoteSegment {
         end_offset: start_offset,
         max_timestamp_ms: -1,
         // Kafka rejects a segment without leader epochs.
-        leader_epochs: vec![EpochStart { leader_epoch: 0, start_offset }],
+        leader_epochs: vec![EpochStart { leader_epoch: LeaderEpoch(0), start_offset }],
         bytes: 0,
         is_transaction_index_empty: true,
     }

@@ -2,6 +2,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_log::Log;
 use ottla_object_store::{ObjectStore, StoreError};
 use ottla_world::{Clock, Random};
@@ -29,7 +30,7 @@ pub struct Parts {
     pub observer: Arc<dyn Observer>,
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
-    pub broker_id: i32,
+    pub broker_id: NodeId,
 }
 
 /// Tiered storage on one node, shared by every [`crate::Leader`] and [`crate::Deleter`]. Most of

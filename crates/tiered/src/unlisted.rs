@@ -14,6 +14,7 @@ use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::ops::Range;
 
+use ottla_ids::LeaderEpoch;
 use ottla_object_store::{StoreError, list_all};
 use ottla_wire::Uuid;
 
@@ -90,7 +91,7 @@ impl RemoteStorage {
         &self,
         partition: &PartitionId,
         segment: RemoteSegment,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
     ) -> Result<()> {
         let writer = Writer { leader_epoch, spares_finished: false };
         let finished =

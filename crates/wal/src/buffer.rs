@@ -1,10 +1,13 @@
 //! Buffers entries until the next commit. This module performs no I/O.
 use std::collections::{HashMap, VecDeque};
 
+use ottla_ids::LeaderEpoch;
+use ottla_wire::TopicIdPartition;
+
 use super::Committed;
 use super::layout::{
-    BLOCK_BYTES, COMMIT_HEADER_BYTES, CommitId, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, LogKey,
-    padded, seal_commit,
+    BLOCK_BYTES, COMMIT_HEADER_BYTES, CommitId, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, padded,
+    seal_commit,
 };
 
 /// Maximum size of a commit, unless it consists of a single larger entry.
@@ -24,7 +27,7 @@ pub struct Append<'a> {
     /// Offset of the last record.
     pub last_offset: i64,
     /// Leader epoch of the last batch.
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// Number of times the log has been truncated so far.
     pub truncations: u64,
     /// The batches, in two pieces.
@@ -52,7 +55,7 @@ pub(crate) struct Unwritten {
     pub(crate) entries: u64,
     /// Bytes of records in the entries.
     pub(crate) record_bytes: u64,
-    pub(crate) logs: HashMap<LogKey, Committed>,
+    pub(crate) logs: HashMap<TopicIdPartition, Committed>,
 }
 
 impl Unwritten {
@@ -110,7 +113,7 @@ impl CommitQueue {
     }
 
     /// Buffers an append. Returns false if it is too large for a file.
-    pub(crate) fn append(&mut self, key: LogKey, append: &Append<'_>) -> bool {
+    pub(crate) fn append(&mut self, key: TopicIdPartition, append: &Append<'_>) -> bool {
         let bytes: usize = append.records.iter().map(|slice| slice.len()).sum();
         let alone = padded((COMMIT_HEADER_BYTES + ENTRY_HEADER_BYTES + bytes) as u64);
         let Ok(len) = u32::try_from(bytes) else { return false };
@@ -132,7 +135,7 @@ impl CommitQueue {
     }
 
     /// Buffers a log event.
-    pub(crate) fn event(&mut self, key: LogKey, event: Event) {
+    pub(crate) fn event(&mut self, key: TopicIdPartition, event: Event) {
         let kind = match event {
             Event::Truncated(offset) => EntryKind::Truncated { offset },
             Event::StartMoved(offset) => EntryKind::StartMoved { offset },
@@ -144,7 +147,7 @@ impl CommitQueue {
 
     /// Records that a log was truncated to `offset`, so its buffered entries beyond that offset are
     /// no longer needed.
-    pub(crate) fn truncated(&mut self, key: LogKey, offset: i64) {
+    pub(crate) fn truncated(&mut self, key: TopicIdPartition, offset: i64) {
         for commit in &mut self.waiting {
             if let Some(log) = commit.logs.get_mut(&key) {
                 log.end_offset = offset.min(log.end_offset);
@@ -153,7 +156,7 @@ impl CommitQueue {
     }
 
     /// Stops tracking a log's buffered entries.
-    pub(crate) fn released(&mut self, key: LogKey) {
+    pub(crate) fn released(&mut self, key: TopicIdPartition) {
         for commit in &mut self.waiting {
             commit.logs.remove(&key);
         }

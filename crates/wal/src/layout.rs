@@ -7,8 +7,9 @@
 //!
 //! Every commit includes the directory ID, the generation and a sequence number, so data from an
 //! earlier generation or another directory is never mistaken for a valid commit.
-use ottla_wire::Uuid;
+use ottla_ids::LeaderEpoch;
 use ottla_wire::records::crc32c;
+use ottla_wire::{TopicIdPartition, Uuid};
 
 /// Alignment of commits.
 pub(crate) const BLOCK_BYTES: u64 = 4096;
@@ -20,15 +21,6 @@ pub(crate) const ENTRY_HEADER_BYTES: usize = 56;
 const MAGIC: [u8; 8] = *b"ottlajnl";
 const VERSION: u32 = 1;
 const FILE_HEADER_BYTES: usize = 72;
-
-/// Identifies a log in the WAL. It uses the topic ID, so a recreated topic has a different key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct LogKey {
-    /// The topic ID.
-    pub topic_id: Uuid,
-    /// The partition index.
-    pub partition: i32,
-}
 
 /// Header of a file, in its first block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,7 +137,7 @@ pub(crate) enum EntryKind {
         follows: i64,
         base_offset: i64,
         last_offset: i64,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
     },
     /// The log was truncated to the offset.
     Truncated { offset: i64 },
@@ -160,7 +152,7 @@ pub(crate) enum EntryKind {
 /// An entry's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EntryHeader {
-    pub(crate) key: LogKey,
+    pub(crate) key: TopicIdPartition,
     pub(crate) kind: EntryKind,
     /// Bytes of records that follow.
     pub(crate) bytes: u32,
@@ -170,7 +162,7 @@ impl EntryHeader {
     pub(crate) fn encode(&self) -> [u8; ENTRY_HEADER_BYTES] {
         let (kind, epoch, offsets) = match self.kind {
             EntryKind::Append { follows, base_offset, last_offset, leader_epoch } => {
-                (1u32, leader_epoch, [follows, base_offset, last_offset])
+                (1u32, leader_epoch.0, [follows, base_offset, last_offset])
             }
             EntryKind::Truncated { offset } => (2, -1, [offset, 0, 0]),
             EntryKind::StartMoved { offset } => (3, -1, [offset, 0, 0]),
@@ -203,7 +195,12 @@ impl EntryHeader {
         let base_offset = i64::from_be_bytes(fields.take());
         let last_offset = i64::from_be_bytes(fields.take());
         let kind = match kind {
-            1 => EntryKind::Append { follows: offset, base_offset, last_offset, leader_epoch },
+            1 => EntryKind::Append {
+                follows: offset,
+                base_offset,
+                last_offset,
+                leader_epoch: LeaderEpoch(leader_epoch),
+            },
             2 => EntryKind::Truncated { offset },
             3 => EntryKind::StartMoved { offset },
             4 => EntryKind::StartedOver { offset },
@@ -211,7 +208,11 @@ impl EntryHeader {
             _ => return None,
         };
         let is_there = bytes.len() - ENTRY_HEADER_BYTES >= len as usize;
-        is_there.then_some(EntryHeader { key: LogKey { topic_id, partition }, kind, bytes: len })
+        is_there.then_some(EntryHeader {
+            key: TopicIdPartition { topic_id, partition },
+            kind,
+            bytes: len,
+        })
     }
 }
 
@@ -231,7 +232,8 @@ mod tests {
     use super::*;
 
     const ID: CommitId = CommitId { directory_id: Uuid::from_halves(7, 8), lap: 3, sequence: 41 };
-    const KEY: LogKey = LogKey { topic_id: Uuid::from_halves(1, 2), partition: 5 };
+    const KEY: TopicIdPartition =
+        TopicIdPartition { topic_id: Uuid::from_halves(1, 2), partition: 5 };
 
     #[test]
     fn file_header_round_trips_and_detects_flipped_bits() {
@@ -258,7 +260,12 @@ mod tests {
     #[test]
     fn entries_round_trip() {
         for kind in [
-            EntryKind::Append { follows: 4, base_offset: 5, last_offset: 9, leader_epoch: 2 },
+            EntryKind::Append {
+                follows: 4,
+                base_offset: 5,
+                last_offset: 9,
+                leader_epoch: LeaderEpoch(2),
+            },
             EntryKind::Truncated { offset: 6 },
             EntryKind::StartMoved { offset: 7 },
             EntryKind::StartedOver { offset: 8 },

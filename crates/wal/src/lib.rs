@@ -17,24 +17,23 @@
 //! - `recovery`: selects the entries to replay
 //! - `reader`: reads the files at startup
 //! - `file`: a file that is open for writing
-//! - `journal`: state shared by the logs and the commit thread
+//! - `wal`: state shared by the logs and the commit thread
 mod buffer;
 mod error;
 mod file;
-mod journal;
 mod layout;
 mod reader;
 mod recovery;
 mod ring;
 #[cfg(test)]
 mod tests;
+mod wal;
 
 pub use buffer::{Append, Event};
 pub use error::{Error, Result};
-pub use journal::{Commit, Journal, JournalStats};
-pub use layout::LogKey;
 pub use reader::Replay;
 pub use recovery::{JournalPosition, LogPlan, PlannedAppend};
+pub use wal::{Commit, Journal, JournalStats};
 
 /// The size of a WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

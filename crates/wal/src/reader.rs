@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_wire::Uuid;
+use ottla_wire::{TopicIdPartition, Uuid};
 use ottla_world::disk::{read_exact_at, read_up_to};
 use ottla_world::{Disk, File, OpenMode};
 
 use super::file::{path, slot_of};
 use super::layout::{
     BLOCK_BYTES, COMMIT_HEADER_BYTES, CommitId, ENTRY_HEADER_BYTES, EntryHeader, FileHeader,
-    LogKey, commit_entry_bytes, commit_header, commit_is_whole, padded,
+    commit_entry_bytes, commit_header, commit_is_whole, padded,
 };
 use super::recovery::{JournalPosition, LogPlan, RecoveryPlan};
 use crate::error::{Error, Result};
@@ -29,7 +29,7 @@ const STRAY_SUFFIX: &str = "-stray";
 #[derive(Debug)]
 pub struct Replay {
     files: BTreeMap<usize, FoundFile>,
-    logs: BTreeMap<LogKey, LogPlan>,
+    logs: BTreeMap<TopicIdPartition, LogPlan>,
     next_lap: u64,
     next_sequence: u64,
 }
@@ -90,12 +90,12 @@ impl Replay {
     }
 
     /// Returns the logs that have entries to replay.
-    pub fn logs(&self) -> impl Iterator<Item = LogKey> {
+    pub fn logs(&self) -> impl Iterator<Item = TopicIdPartition> {
         self.logs.keys().copied()
     }
 
     /// Returns the entries to replay for a log.
-    pub fn log(&self, key: LogKey) -> Option<&LogPlan> {
+    pub fn log(&self, key: TopicIdPartition) -> Option<&LogPlan> {
         self.logs.get(&key)
     }
 

@@ -4,7 +4,10 @@
 //! plan. It is not reapplied to the log itself, whose segments may have changed since.
 use std::collections::BTreeMap;
 
-use super::layout::{EntryHeader, EntryKind, LogKey};
+use ottla_ids::LeaderEpoch;
+use ottla_wire::TopicIdPartition;
+
+use super::layout::{EntryHeader, EntryKind};
 
 /// Batches that a log may lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +19,7 @@ pub struct PlannedAppend {
     /// Offset of the last record.
     pub last_offset: i64,
     /// Leader epoch of the last batch.
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// Batches at or after this offset were later truncated.
     pub cut_at: i64,
     /// Position of the records, for [`Replay::records`](crate::Replay::records).
@@ -43,7 +46,7 @@ pub struct LogPlan {
 /// Entries that the logs may lack.
 #[derive(Debug, Default)]
 pub(crate) struct RecoveryPlan {
-    pub(crate) logs: BTreeMap<LogKey, LogPlan>,
+    pub(crate) logs: BTreeMap<TopicIdPartition, LogPlan>,
 }
 
 impl RecoveryPlan {
@@ -89,11 +92,16 @@ mod tests {
 
     use super::*;
 
-    const KEY: LogKey = LogKey { topic_id: Uuid::ONE, partition: 0 };
+    const KEY: TopicIdPartition = TopicIdPartition { topic_id: Uuid::ONE, partition: 0 };
     const PLACE: JournalPosition = JournalPosition { slot: 0, position: 0, bytes: 0 };
 
     fn append(base_offset: i64, last_offset: i64) -> EntryKind {
-        EntryKind::Append { follows: base_offset, base_offset, last_offset, leader_epoch: 0 }
+        EntryKind::Append {
+            follows: base_offset,
+            base_offset,
+            last_offset,
+            leader_epoch: LeaderEpoch(0),
+        }
     }
 
     /// Returns the base and truncation offsets of the remaining appends, and the log start offset.

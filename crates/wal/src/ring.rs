@@ -4,8 +4,8 @@
 //! rotation, and if the oldest file is still in use, the writer waits instead of overwriting it.
 use std::collections::HashMap;
 
-use super::layout::{BLOCK_BYTES, FileHeader, LogKey};
-use ottla_wire::Uuid;
+use super::layout::{BLOCK_BYTES, FileHeader};
+use ottla_wire::{TopicIdPartition, Uuid};
 
 /// State of one file.
 #[derive(Debug, Default)]
@@ -13,7 +13,7 @@ struct Slot {
     /// The file's generation, or `None` if it has not been used since startup.
     lap: Option<u64>,
     /// The offset up to which each log must flush before the file can be reused.
-    needs: HashMap<LogKey, i64>,
+    needs: HashMap<TopicIdPartition, i64>,
     /// Length of the prefix that has been written at least once.
     zeroed: u64,
     /// True when its logs were asked to flush.
@@ -145,7 +145,7 @@ impl Ring {
 
     /// Records a commit of `len` bytes in the current file. `logs` gives the end offset of each
     /// log's records.
-    pub(crate) fn note(&mut self, len: u64, logs: impl Iterator<Item = (LogKey, i64)>) {
+    pub(crate) fn note(&mut self, len: u64, logs: impl Iterator<Item = (TopicIdPartition, i64)>) {
         self.position += len;
         assert!(self.position <= self.file_bytes, "a commit is never longer than its room");
         let needs = &mut self.slots[self.current].needs;
@@ -156,7 +156,7 @@ impl Ring {
     }
 
     /// Records that a log has flushed everything below `offset`. Returns true if this freed a file.
-    pub(crate) fn flushed(&mut self, key: LogKey, offset: i64) -> bool {
+    pub(crate) fn flushed(&mut self, key: TopicIdPartition, offset: i64) -> bool {
         let mut is_freed = false;
         for slot in &mut self.slots {
             if slot.needs.get(&key).is_some_and(|need| *need <= offset) {
@@ -168,7 +168,7 @@ impl Ring {
     }
 
     /// Records that a log was truncated to `offset`, so later records are no longer needed.
-    pub(crate) fn truncated(&mut self, key: LogKey, offset: i64) {
+    pub(crate) fn truncated(&mut self, key: TopicIdPartition, offset: i64) {
         for slot in &mut self.slots {
             if let Some(need) = slot.needs.get_mut(&key) {
                 *need = offset.min(*need);
@@ -177,13 +177,13 @@ impl Ring {
     }
 
     /// Releases a log's entries. Returns true if this freed a file.
-    pub(crate) fn released(&mut self, key: LogKey) -> bool {
+    pub(crate) fn released(&mut self, key: TopicIdPartition) -> bool {
         self.flushed(key, i64::MAX)
     }
 
     /// Returns the logs that prevent full files from being reused, oldest file first. Each file is
     /// reported only once.
-    pub(crate) fn pressed(&mut self) -> Vec<LogKey> {
+    pub(crate) fn pressed(&mut self) -> Vec<TopicIdPartition> {
         let mut pressed = Vec::new();
         for slot in self.full_slots() {
             let slot = &mut self.slots[slot];
@@ -195,7 +195,7 @@ impl Ring {
     }
 
     /// Returns all logs that prevent full files from being reused.
-    pub(crate) fn all_logs_to_flush(&self) -> Vec<LogKey> {
+    pub(crate) fn all_logs_to_flush(&self) -> Vec<TopicIdPartition> {
         let needs = self.full_slots().into_iter().flat_map(|slot| self.slots[slot].needs.keys());
         needs.copied().collect()
     }
@@ -217,8 +217,8 @@ mod tests {
 
     const FILE_BYTES: u64 = 4 * BLOCK_BYTES;
 
-    fn key(partition: i32) -> LogKey {
-        LogKey { topic_id: Uuid::ONE, partition }
+    fn key(partition: i32) -> TopicIdPartition {
+        TopicIdPartition { topic_id: Uuid::ONE, partition }
     }
 
     fn ring(files: usize) -> Ring {

@@ -2,7 +2,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_wire::Uuid;
+use ottla_ids::LeaderEpoch;
+use ottla_wire::{TopicIdPartition, Uuid};
 use ottla_world::Disk;
 use ottla_world::memory::MemoryDisk;
 
@@ -10,7 +11,7 @@ use super::*;
 
 const DIRECTORY: &str = "/data";
 const DIRECTORY_ID: Uuid = Uuid::from_halves(7, 7);
-const KEY: LogKey = LogKey { topic_id: Uuid::ONE, partition: 0 };
+const KEY: TopicIdPartition = TopicIdPartition { topic_id: Uuid::ONE, partition: 0 };
 const SMALL: JournalSize = JournalSize { files: 2, file_bytes: 4 * 4096 };
 
 fn disk(seed: u64) -> MemoryDisk {
@@ -39,7 +40,7 @@ fn append(journal: &Journal, offset: i64) {
         follows: offset,
         base_offset: offset,
         last_offset: offset,
-        leader_epoch: 0,
+        leader_epoch: LeaderEpoch(0),
         truncations: 0,
         records: [value.as_bytes(), b"!"],
     };

@@ -18,11 +18,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_wire::TopicIdPartition;
 
 use super::object::Index;
 use super::reading::{Fronts, Rebuilds};
 use crate::error::{Error, Result};
-use crate::keys::{JournalId, PartitionKey};
+use crate::keys::JournalId;
 use crate::rebuild::Tail;
 use crate::snapshot::{Manifest, Rank};
 use crate::storage::LogStore;
@@ -35,7 +36,7 @@ const AHEAD_MAX: u64 = 1 << 12;
 #[derive(Debug, Default)]
 pub(crate) struct FailoverState {
     /// Ticket and rank of each new leader.
-    waiting: BTreeMap<PartitionKey, (u64, Rank)>,
+    waiting: BTreeMap<TopicIdPartition, (u64, Rank)>,
     journals: BTreeMap<JournalId, Arc<tokio::sync::Mutex<Fenced>>>,
     pub(super) rebuilds: Rebuilds,
 }
@@ -50,12 +51,12 @@ struct Fenced {
 }
 
 impl FailoverState {
-    pub(crate) fn expect(&mut self, key: PartitionKey, ticket: u64, rank: Rank) {
+    pub(crate) fn expect(&mut self, key: TopicIdPartition, ticket: u64, rank: Rank) {
         let known = self.waiting.entry(key).or_insert((ticket, rank));
         *known = (ticket, rank).max(*known);
     }
 
-    pub(crate) fn forget(&mut self, key: PartitionKey, ticket: u64) {
+    pub(crate) fn forget(&mut self, key: TopicIdPartition, ticket: u64) {
         if self.waiting.get(&key).is_some_and(|(known, _)| *known == ticket) {
             self.waiting.remove(&key);
         }
@@ -71,7 +72,7 @@ impl LogStore {
     /// replaced.
     pub(crate) async fn fenced_tail(
         &self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         ticket: u64,
         manifest: &Manifest,
     ) -> Result<Tail> {

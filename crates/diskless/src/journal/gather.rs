@@ -1,6 +1,7 @@
 //! Reads the records for the next journal object from the local logs.
 use std::sync::Arc;
 
+use crate::keys::partition_path;
 use bytes::Bytes;
 use ottla_wire::records::crc32c;
 
@@ -70,7 +71,7 @@ pub(super) fn gather<L: LeaderLog>(
             Ok(None) | Err(Error::Over) => Gathered::Nothing,
             Err(Error::Contended) => Gathered::NeedsSnapshot,
             Err(error) => {
-                tracing::warn!(partition = %turn.key, %error, "cannot read records for the journal: they will be uploaded with the next \
+                tracing::warn!(partition = %partition_path(turn.key), %error, "cannot read records for the journal: they will be uploaded with the next \
                      snapshot");
                 Gathered::NeedsSnapshot
             }

@@ -11,17 +11,19 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
+use ottla_wire::TopicIdPartition;
+
 use crate::error::{Error, Result};
-use crate::keys::PartitionKey;
 use crate::seams::Journaled;
 use crate::snapshot::Rank;
 
 /// The state of a journal's writer.
 #[derive(Debug)]
 pub(super) struct Members<L> {
-    pub(super) by_key: BTreeMap<PartitionKey, Member<L>>,
+    pub(super) by_key: BTreeMap<TopicIdPartition, Member<L>>,
     /// Members that may have something to upload, in FIFO order.
-    queue: VecDeque<PartitionKey>,
+    queue: VecDeque<TopicIdPartition>,
     /// The first sequence number whose contents the writer does not know.
     pub(super) next: u64,
     /// True from when an object is built until the writer moves past its sequence number.
@@ -55,7 +57,7 @@ pub(super) enum Phase {
     },
     Active,
     Fenced {
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
     },
 }
 
@@ -83,9 +85,9 @@ pub(crate) struct Membership {
 /// The state of a queued member at the start of an upload.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Turn {
-    pub(super) key: PartitionKey,
+    pub(super) key: TopicIdPartition,
     pub(super) ticket: u64,
-    pub(super) leader_epoch: i32,
+    pub(super) leader_epoch: LeaderEpoch,
     pub(super) stored: Journaled,
     pub(super) is_waiting: bool,
     wakes: u64,
@@ -109,7 +111,7 @@ impl<L> Members<L> {
     /// replaces its claim.
     pub(super) fn seat(
         &mut self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         ticket: u64,
         rank: Rank,
         log: &Arc<L>,
@@ -137,7 +139,7 @@ impl<L> Members<L> {
     /// Records a committed manifest that claims the journal starting at `first`.
     pub(super) fn cover(
         &mut self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         ticket: u64,
         first: u64,
         covered: Journaled,
@@ -157,11 +159,11 @@ impl<L> Members<L> {
         Ok(())
     }
 
-    pub(super) fn leave(&mut self, key: PartitionKey, ticket: u64) -> Option<Arc<L>> {
+    pub(super) fn leave(&mut self, key: TopicIdPartition, ticket: u64) -> Option<Arc<L>> {
         self.by_key.get_mut(&key).filter(|member| member.ticket == ticket)?.log.take()
     }
 
-    fn unfenced(&mut self, key: PartitionKey, ticket: u64) -> Result<&mut Member<L>> {
+    fn unfenced(&mut self, key: TopicIdPartition, ticket: u64) -> Result<&mut Member<L>> {
         let member =
             self.by_key.get_mut(&key).filter(|it| it.ticket == ticket).ok_or(Error::Over)?;
         match member.phase {
@@ -171,7 +173,7 @@ impl<L> Members<L> {
     }
 
     /// Queues a partition for upload. Returns true if it was not already queued.
-    pub(super) fn wake(&mut self, key: PartitionKey) -> bool {
+    pub(super) fn wake(&mut self, key: TopicIdPartition) -> bool {
         let Some(member) = self.by_key.get_mut(&key) else { return false };
         let is_new = member.wakes.replace(member.wakes.map_or(0, |wakes| wakes + 1)).is_none();
         if is_new {
@@ -235,8 +237,8 @@ impl<L> Members<L> {
     }
 
     /// Fences the members that the listed leaders outrank, and returns their logs.
-    pub(super) fn fence(&mut self, fenced: &[(PartitionKey, Rank)]) -> Vec<Arc<L>> {
-        let end_claim = |(key, rank): &(PartitionKey, Rank)| {
+    pub(super) fn fence(&mut self, fenced: &[(TopicIdPartition, Rank)]) -> Vec<Arc<L>> {
+        let end_claim = |(key, rank): &(TopicIdPartition, Rank)| {
             let member = self.by_key.get_mut(key).filter(|member| member.rank < *rank)?;
             let log = member.live_log().cloned();
             member.phase = Phase::Fenced { leader_epoch: rank.leader_epoch };

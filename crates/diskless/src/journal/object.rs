@@ -3,10 +3,11 @@
 use std::ops::Range;
 
 use bytes::{BufMut, Bytes};
+use ottla_ids::LeaderEpoch;
+use ottla_wire::TopicIdPartition;
 use ottla_wire::codec::Reader;
 
 use crate::format::{FormatError, body, frame, list, put_list};
-use crate::keys::PartitionKey;
 use crate::snapshot::Rank;
 
 pub(crate) const MAGIC: &[u8; 4] = b"OTWL";
@@ -19,15 +20,15 @@ pub(crate) struct Index {
     pub(super) entries: Vec<Entry>,
     /// Fenced partitions and the ranks of their new leaders. Claims of lower-ranked leaders end at
     /// this object.
-    pub(super) fenced: Vec<(PartitionKey, Rank)>,
+    pub(super) fenced: Vec<(TopicIdPartition, Rank)>,
 }
 
 /// Describes one partition's batches. An entry has no batches if only the log start offset changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
-    pub(super) partition: PartitionKey,
+    pub(super) partition: TopicIdPartition,
     /// Leader epoch of the claim.
-    pub(super) leader_epoch: i32,
+    pub(super) leader_epoch: LeaderEpoch,
     pub(super) log_start: i64,
     pub(super) offsets: Range<i64>,
     /// Byte position relative to the end of the index.
@@ -37,7 +38,11 @@ pub(super) struct Entry {
 }
 
 impl Index {
-    pub(super) fn entry(&self, partition: PartitionKey, leader_epoch: i32) -> Option<&Entry> {
+    pub(super) fn entry(
+        &self,
+        partition: TopicIdPartition,
+        leader_epoch: LeaderEpoch,
+    ) -> Option<&Entry> {
         let index = self.entries.binary_search_by_key(&partition, |entry| entry.partition).ok()?;
         self.entries.get(index).filter(|entry| entry.leader_epoch == leader_epoch)
     }
@@ -47,7 +52,7 @@ impl Index {
         out.put_i64(self.time_ms);
         put_list(&mut out, &self.entries, |entry, out| {
             put_partition(out, entry.partition);
-            out.put_i32(entry.leader_epoch);
+            out.put_i32(entry.leader_epoch.0);
             for offset in [entry.log_start, entry.offsets.start, entry.offsets.end] {
                 out.put_i64(offset);
             }
@@ -71,7 +76,7 @@ impl Index {
             entries: list(reader, |reader| {
                 Ok(Entry {
                     partition: partition(reader)?,
-                    leader_epoch: reader.i32()?,
+                    leader_epoch: LeaderEpoch(reader.i32()?),
                     log_start: reader.i64()?,
                     offsets: reader.i64()?..reader.i64()?,
                     position: position(reader)?,
@@ -90,11 +95,11 @@ fn position(reader: &mut Reader<'_>) -> Result<u64, FormatError> {
         .map_err(|_| FormatError::Damaged("a position is negative".to_owned()))
 }
 
-fn put_partition(out: &mut Vec<u8>, partition: PartitionKey) {
+fn put_partition(out: &mut Vec<u8>, partition: TopicIdPartition) {
     out.put_slice(partition.topic_id.as_bytes());
-    out.put_i32(partition.index);
+    out.put_i32(partition.partition);
 }
 
-fn partition(reader: &mut Reader<'_>) -> Result<PartitionKey, FormatError> {
-    Ok(PartitionKey { topic_id: reader.uuid()?, index: reader.i32()? })
+fn partition(reader: &mut Reader<'_>) -> Result<TopicIdPartition, FormatError> {
+    Ok(TopicIdPartition { topic_id: reader.uuid()?, partition: reader.i32()? })
 }

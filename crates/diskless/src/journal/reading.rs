@@ -13,12 +13,13 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ottla_object_store::StoreError;
 use ottla_tiered::PartitionId;
+use ottla_wire::TopicIdPartition;
 
 use super::Listing;
 use super::object::Index;
 use crate::error::{Error, Result};
 use crate::format::{FormatError, frame_bytes};
-use crate::keys::{JournalId, PartitionKey};
+use crate::keys::JournalId;
 use crate::rebuild::{Source, Tail};
 use crate::snapshot::{Claim, Manifest};
 use crate::storage::{LogStore, REQUESTS_MAX};
@@ -54,7 +55,7 @@ pub(super) struct Fronts {
 pub(super) struct Rebuilds {
     journals: BTreeMap<JournalId, Arc<tokio::sync::Mutex<Listed>>>,
     /// For each partition, a missing object that may have held its last records.
-    missing: BTreeMap<PartitionKey, String>,
+    missing: BTreeMap<TopicIdPartition, String>,
 }
 
 /// The part of a journal that has been listed so far.
@@ -78,7 +79,11 @@ impl LogStore {
     /// Reads the current tail of the claimed journal without fencing it. A missing object is not an
     /// error here, so that a restore can keep the other records; see
     /// [`LogStore::missing_journal_object`].
-    pub(crate) async fn listed_tail(&self, key: PartitionKey, manifest: &Manifest) -> Result<Tail> {
+    pub(crate) async fn listed_tail(
+        &self,
+        key: TopicIdPartition,
+        manifest: &Manifest,
+    ) -> Result<Tail> {
         self.failover_state.lock().rebuilds.missing.remove(&key);
         let Some(claim) = &manifest.claim else { return Ok(Tail::default()) };
         let shared = self.failover_state.lock().rebuilds.journal(claim.journal);
@@ -97,7 +102,7 @@ impl LogStore {
     #[must_use]
     pub fn missing_journal_object(&self, partition: &PartitionId) -> Option<String> {
         let failover_state = self.failover_state.lock();
-        let object = failover_state.rebuilds.missing.get(&PartitionKey::of(partition))?;
+        let object = failover_state.rebuilds.missing.get(&partition.key())?;
         Some(self.parts.store.url(object))
     }
 
@@ -118,7 +123,7 @@ impl LogStore {
     /// must have been written.
     pub(super) async fn tail(
         &self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         manifest: &Manifest,
         claim: &Claim,
         numbers: Range<u64>,
@@ -136,7 +141,7 @@ impl LogStore {
     /// records instead of failing.
     async fn read_tail(
         &self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         manifest: &Manifest,
         claim: &Claim,
         numbers: Range<u64>,

@@ -6,12 +6,13 @@
 //! has been committed.
 use std::sync::Arc;
 
+use ottla_wire::TopicIdPartition;
+
 use super::Journal;
 use super::members::Pin;
 use super::reading::Fronts;
 use crate::batches::{Chunk, from_offset};
 use crate::error::Result;
-use crate::keys::PartitionKey;
 use crate::rebuild::Tail;
 use crate::seams::LeaderLog;
 use crate::snapshot::{Claim, Manifest, PieceWriter};
@@ -46,8 +47,10 @@ impl<L: LeaderLog> Journal<L> {
     }
 
     /// Returns the logs that pin too much, and the pins of departed leaders.
-    fn review(&self) -> (Vec<Arc<L>>, Vec<(PartitionKey, u64, Pin)>) {
-        let (members, mut overdue, mut departed) = (self.members.lock(), Vec::new(), Vec::new());
+    fn review(&self) -> (Vec<Arc<L>>, Vec<(TopicIdPartition, u64, Pin)>) {
+        let members = self.members.lock();
+        let mut overdue = Vec::new();
+        let mut departed = Vec::new();
         for (key, member) in &members.by_key {
             let Some(pin) = member.pin else { continue };
             let is_overdue = members.next - pin.first > self.store.pinned_objects_max
@@ -64,7 +67,7 @@ impl<L: LeaderLog> Journal<L> {
     /// must not prevent the whole journal from being trimmed.
     async fn release(
         &self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         ticket: u64,
         pin: Pin,
         fronts: &mut Fronts,
@@ -94,7 +97,7 @@ impl<L: LeaderLog> Journal<L> {
     /// Copies the records of `tail` into pieces and commits a manifest that lists them.
     async fn move_out(
         &self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         manifest: &Manifest,
         mut claim: Claim,
         tail: Tail,

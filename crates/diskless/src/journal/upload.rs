@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_tiered::PartitionId;
+use ottla_wire::TopicIdPartition;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
 
@@ -21,7 +22,7 @@ use super::members::{Members, Membership, Phase, Turn};
 use super::object::Index;
 use crate::error::{Error, Result};
 use crate::hedging::hedged;
-use crate::keys::{JournalId, PartitionKey};
+use crate::keys::JournalId;
 use crate::seams::{Journaled, LeaderLog};
 use crate::snapshot::Rank;
 use crate::storage::LogStore;
@@ -92,7 +93,7 @@ impl<L: LeaderLog> Journal<L> {
     /// Queues a partition after an append or a change of its log start offset. May be called under
     /// the log's lock.
     pub fn wake(&self, partition: &PartitionId) {
-        if self.members.lock().wake(PartitionKey::of(partition)) {
+        if self.members.lock().wake(partition.key()) {
             self.work.notify_one();
         }
     }
@@ -157,7 +158,8 @@ impl<L: LeaderLog> Journal<L> {
     }
 
     async fn make_object(&self) -> Result<Option<Pending>> {
-        let (turns, bytes_max) = (self.members.lock().turns(), self.store.object_bytes);
+        let turns = self.members.lock().turns();
+        let bytes_max = self.store.object_bytes;
         if turns.is_empty() {
             return Ok(None);
         }
@@ -219,7 +221,7 @@ impl<L: LeaderLog> Journal<L> {
     /// Adds a leader as a member if necessary. From then on, a fence ends its claim.
     pub(crate) async fn seat(
         &self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         ticket: u64,
         rank: Rank,
         log: &Arc<L>,
@@ -252,7 +254,7 @@ impl<L: LeaderLog> Journal<L> {
     /// Records a committed manifest that claims this journal starting at `first`.
     pub(crate) fn cover(
         &self,
-        key: PartitionKey,
+        key: TopicIdPartition,
         ticket: u64,
         first: u64,
         covered: Journaled,
@@ -267,7 +269,7 @@ impl<L: LeaderLog> Journal<L> {
         Ok(())
     }
 
-    pub(crate) fn leave(&self, key: PartitionKey, ticket: u64) {
+    pub(crate) fn leave(&self, key: TopicIdPartition, ticket: u64) {
         let log = self.members.lock().leave(key, ticket);
         drop(log);
     }

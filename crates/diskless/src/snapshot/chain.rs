@@ -7,11 +7,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ottla_wire::TopicIdPartition;
+
 use super::Manifest;
 use crate::error::{Error, Result};
 use crate::format::FormatError;
 use crate::hedging::hedged;
-use crate::keys::{PartitionKey, SnapshotName};
+use crate::keys::{
+    SnapshotName, manifest_key, manifest_prefix, partition_path, piece_key, piece_prefix,
+};
 use crate::storage::{LogStore, TRIES_MAX};
 
 /// The latest manifest in a chain.
@@ -42,7 +46,7 @@ impl Newest {
 }
 
 impl LogStore {
-    pub(crate) async fn newest(&self, partition: PartitionKey) -> Result<Newest> {
+    pub(crate) async fn newest(&self, partition: TopicIdPartition) -> Result<Newest> {
         for _ in 0..TRIES_MAX {
             let mut number = self.newest_number(partition).await?;
             if number == 0 {
@@ -63,11 +67,11 @@ impl LogStore {
     /// Reads the latest manifest. Returns `None` if it is missing or a placeholder.
     pub(crate) async fn newest_snapshot(
         &self,
-        partition: PartitionKey,
+        partition: TopicIdPartition,
     ) -> Result<Option<Arc<Manifest>>> {
         match self.newest(partition).await? {
             Newest::Invalid { number, flaw } => {
-                Err(self.format_error(&partition.manifest(number), flaw))
+                Err(self.format_error(&manifest_key(partition, number), flaw))
             }
             newest => Ok(newest.snapshot().cloned()),
         }
@@ -76,10 +80,10 @@ impl LogStore {
     /// Reads manifest `number`. Returns `None` if it has been deleted.
     pub(crate) async fn manifest(
         &self,
-        partition: PartitionKey,
+        partition: TopicIdPartition,
         number: u64,
     ) -> Result<Option<Newest>> {
-        let key = partition.manifest(number);
+        let key = manifest_key(partition, number);
         let bytes = hedged(0, || self.get(&key)).await?;
         Ok(bytes.map(|bytes| match Manifest::decode(&bytes) {
             Ok(manifest) if manifest.number == number => Newest::Whole(Arc::new(manifest)),
@@ -91,10 +95,10 @@ impl LogStore {
     }
 
     /// Returns the highest manifest number, or 0 if there is no manifest.
-    pub(crate) async fn newest_number(&self, partition: PartitionKey) -> Result<u64> {
-        let prefix = partition.manifests();
+    pub(crate) async fn newest_number(&self, partition: TopicIdPartition) -> Result<u64> {
+        let prefix = manifest_prefix(partition);
         let listed = hedged(0, || self.list(&prefix)).await?;
-        let numbers = listed.iter().filter_map(|object| match PartitionKey::parse(&object.key)? {
+        let numbers = listed.iter().filter_map(|object| match SnapshotName::parse(&object.key)? {
             (_, SnapshotName::Manifest(number)) => Some(number),
             (_, SnapshotName::Piece(_)) => None,
         });
@@ -105,12 +109,12 @@ impl LogStore {
     ///
     /// # Errors
     /// [`Error::Unreadable`] if a piece exists that was written after a manifest.
-    pub(crate) async fn check_never_written(&self, partition: PartitionKey) -> Result<()> {
-        let pieces = self.list(&partition.pieces()).await?;
-        let follows_manifest = |key: &str| matches!(PartitionKey::parse(key), Some((_, SnapshotName::Piece(id))) if id.number > 1);
+    pub(crate) async fn check_never_written(&self, partition: TopicIdPartition) -> Result<()> {
+        let pieces = self.list(&piece_prefix(partition)).await?;
+        let follows_manifest = |key: &str| matches!(SnapshotName::parse(key), Some((_, SnapshotName::Piece(id))) if id.number > 1);
         if pieces.iter().any(|piece| follows_manifest(&piece.key)) {
             let detail = "the partition has snapshot data, but its manifest is missing";
-            return Err(self.unreadable(&partition.manifests(), detail));
+            return Err(self.unreadable(&manifest_prefix(partition), detail));
         }
         Ok(())
     }
@@ -120,8 +124,12 @@ impl LogStore {
     /// # Errors
     /// Returns [`Error::Contended`] if another writer won. After any error, the manifest may still
     /// have been added to the chain.
-    pub(crate) async fn commit(&self, partition: PartitionKey, manifest: &Manifest) -> Result<()> {
-        let key = partition.manifest(manifest.number);
+    pub(crate) async fn commit(
+        &self,
+        partition: TopicIdPartition,
+        manifest: &Manifest,
+    ) -> Result<()> {
+        let key = manifest_key(partition, manifest.number);
         let bytes = manifest.encode();
         let is_written = hedged(bytes.len(), || self.put_if_absent(&key, bytes.clone())).await?
             || self.get(&key).await?.is_some_and(|found| found == bytes);
@@ -137,7 +145,7 @@ impl LogStore {
     /// sweep deletes them.
     pub(crate) async fn delete_replaced(
         &self,
-        partition: PartitionKey,
+        partition: TopicIdPartition,
         replaced: Option<&Manifest>,
         manifest: &Manifest,
     ) {
@@ -146,11 +154,11 @@ impl LogStore {
             .into_iter()
             .flat_map(Manifest::objects)
             .filter(|id| !needed.contains(id))
-            .map(|id| partition.piece(id));
-        let before = (manifest.number > 1).then(|| partition.manifest(manifest.number - 1));
+            .map(|id| piece_key(partition, id));
+        let before = (manifest.number > 1).then(|| manifest_key(partition, manifest.number - 1));
         let keys = pieces.chain(before).collect();
         if let Err(error) = self.delete(keys).await {
-            tracing::debug!(%partition, %error, "cannot delete a replaced snapshot; the next sweep will delete it");
+            tracing::debug!(partition = %partition_path(partition), %error, "cannot delete a replaced snapshot; the next sweep will delete it");
         }
     }
 }

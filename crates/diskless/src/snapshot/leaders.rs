@@ -2,11 +2,12 @@
 use std::collections::BTreeSet;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use ottla_wire::Uuid;
+use ottla_ids::{BrokerEpoch, LeaderEpoch};
+use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::Newest;
 use crate::error::Result;
-use crate::keys::{PartitionKey, SNAPSHOTS};
+use crate::keys::{SNAPSHOTS, SnapshotName};
 use crate::storage::{LogStore, REQUESTS_MAX};
 
 /// The writer of a partition's latest manifest. A leader cannot write if it has a lower leader
@@ -15,8 +16,8 @@ use crate::storage::{LogStore, REQUESTS_MAX};
 pub struct StoredLeader {
     pub topic_id: Uuid,
     pub partition: i32,
-    pub leader_epoch: i32,
-    pub broker_epoch: i64,
+    pub leader_epoch: LeaderEpoch,
+    pub broker_epoch: BrokerEpoch,
     /// Offset of the metadata that this leader had read.
     pub metadata_offset: i64,
 }
@@ -32,19 +33,19 @@ impl LogStore {
         is_wanted: impl Fn(Uuid) -> bool,
     ) -> Result<Vec<StoredLeader>> {
         let objects = self.list(SNAPSHOTS).await?;
-        let mut keys: BTreeSet<PartitionKey> =
-            objects.iter().filter_map(|object| Some(PartitionKey::parse(&object.key)?.0)).collect();
+        let mut keys: BTreeSet<TopicIdPartition> =
+            objects.iter().filter_map(|object| Some(SnapshotName::parse(&object.key)?.0)).collect();
         keys.retain(|key| is_wanted(key.topic_id));
         let reads: Vec<_> = keys.into_iter().map(|key| self.stored_leader(key)).collect();
         let leaders: Vec<_> = stream::iter(reads).buffered(REQUESTS_MAX).try_collect().await?;
         Ok(leaders.into_iter().flatten().collect())
     }
 
-    async fn stored_leader(&self, key: PartitionKey) -> Result<Option<StoredLeader>> {
+    async fn stored_leader(&self, key: TopicIdPartition) -> Result<Option<StoredLeader>> {
         let Newest::Whole(manifest) = self.newest(key).await? else { return Ok(None) };
         Ok((manifest.cluster_id == self.parts.cluster_id).then_some(StoredLeader {
             topic_id: key.topic_id,
-            partition: key.index,
+            partition: key.partition,
             leader_epoch: manifest.rank.leader_epoch,
             broker_epoch: manifest.rank.broker_epoch,
             metadata_offset: manifest.metadata_offset,

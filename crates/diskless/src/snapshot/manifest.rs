@@ -2,6 +2,7 @@
 use std::ops::Range;
 
 use bytes::{BufMut, Bytes};
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::EpochStart;
 use ottla_wire::codec::Reader;
 
@@ -15,8 +16,8 @@ pub(crate) const MAGIC: &[u8; 4] = b"OTSM";
 /// in the same leader epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
-    pub(crate) leader_epoch: i32,
-    pub(crate) broker_epoch: i64,
+    pub(crate) leader_epoch: LeaderEpoch,
+    pub(crate) broker_epoch: BrokerEpoch,
 }
 
 /// The description of one snapshot.
@@ -114,7 +115,7 @@ impl Manifest {
             out.put_i64(offset);
         }
         put_list(&mut out, &self.epochs, |epoch, out| {
-            out.put_i32(epoch.leader_epoch);
+            out.put_i32(epoch.leader_epoch.0);
             out.put_i64(epoch.start_offset);
         });
         put_bytes(&mut out, &self.producers);
@@ -141,7 +142,10 @@ impl Manifest {
             start: reader.i64()?,
             end: reader.i64()?,
             epochs: list(reader, |reader| {
-                Ok(EpochStart { leader_epoch: reader.i32()?, start_offset: reader.i64()? })
+                Ok(EpochStart {
+                    leader_epoch: LeaderEpoch(reader.i32()?),
+                    start_offset: reader.i64()?,
+                })
             })?,
             producers: reader.bytes(false)?,
             pieces: list(reader, Piece::read)?,
@@ -156,12 +160,15 @@ impl Manifest {
 
 impl Rank {
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
-        out.put_i32(self.leader_epoch);
-        out.put_i64(self.broker_epoch);
+        out.put_i32(self.leader_epoch.0);
+        out.put_i64(self.broker_epoch.0);
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
-        Ok(Self { leader_epoch: reader.i32()?, broker_epoch: reader.i64()? })
+        Ok(Self {
+            leader_epoch: LeaderEpoch(reader.i32()?),
+            broker_epoch: BrokerEpoch(reader.i64()?),
+        })
     }
 }
 
@@ -193,8 +200,8 @@ impl Piece {
 
 impl Claim {
     fn put(&self, out: &mut Vec<u8>) {
-        out.put_i32(self.journal.node_id);
-        out.put_i64(self.journal.broker_epoch);
+        out.put_i32(self.journal.node_id.0);
+        out.put_i64(self.journal.broker_epoch.0);
         out.put_u64(self.first);
         put_list(out, &self.moved, Piece::put);
         out.put_i64(self.log_start);
@@ -202,7 +209,10 @@ impl Claim {
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         Ok(Self {
-            journal: JournalId { node_id: reader.i32()?, broker_epoch: reader.i64()? },
+            journal: JournalId {
+                node_id: NodeId(reader.i32()?),
+                broker_epoch: BrokerEpoch(reader.i64()?),
+            },
             first: reader.i64()? as u64,
             moved: list(reader, Piece::read)?,
             log_start: reader.i64()?,

@@ -1,17 +1,18 @@
 //! Uploads the pieces of one manifest.
+use ottla_wire::TopicIdPartition;
 use ottla_wire::records::crc32c;
 
 use super::Piece;
 use crate::batches::{Batches, Chunk};
 use crate::error::Result;
-use crate::keys::{PartitionKey, PieceId};
+use crate::keys::{PieceId, piece_key};
 use crate::storage::LogStore;
 
 /// Uploads pieces for one manifest number and remembers them, so that a retry does not upload them
 /// again.
 #[derive(Debug)]
 pub(crate) struct PieceWriter {
-    partition: PartitionKey,
+    partition: TopicIdPartition,
     number: u64,
     written: Vec<Piece>,
     /// Bytes that were uploaded.
@@ -19,7 +20,7 @@ pub(crate) struct PieceWriter {
 }
 
 impl PieceWriter {
-    pub(crate) fn new(partition: PartitionKey, number: u64) -> Self {
+    pub(crate) fn new(partition: TopicIdPartition, number: u64) -> Self {
         Self { partition, number, written: Vec::new(), bytes: 0 }
     }
 
@@ -96,7 +97,7 @@ impl PieceWriter {
             return Ok(written.clone());
         }
         if !bytes.is_empty() {
-            store.put(&self.partition.piece(id), bytes).await?;
+            store.put(&piece_key(self.partition, id), bytes).await?;
             self.bytes += piece.bytes as u64;
             self.written.push(piece.clone());
         }

@@ -7,6 +7,7 @@
 //! new piece.
 use std::path::PathBuf;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::{EpochStart, Log, ProducersAt};
 
 use super::{Manifest, Piece};
@@ -24,7 +25,7 @@ pub(crate) struct PlanOptions<'a> {
     pub(crate) previous: Option<&'a Manifest>,
     /// True if this leader made the previous snapshot from this log.
     pub(crate) is_own: bool,
-    pub(crate) leader_epoch: i32,
+    pub(crate) leader_epoch: LeaderEpoch,
     /// Whether to include records above the high watermark.
     pub(crate) reaches_log_end: bool,
     /// The log's compaction state when the previous pieces were last known to match it.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
+use ottla_ids::NodeId;
 use ottla_tiered::{Change, Event, PartitionId, RemoteSegment, SegmentState};
 use ottla_wire::codec::Reader;
 use ottla_wire::records::crc32c;
@@ -12,7 +13,6 @@ use super::{Manifest, Piece, PieceWriter};
 use crate::batches::Chunk;
 use crate::error::{Error, Result};
 use crate::format::{FormatError, body, frame, list, put_bytes, put_list};
-use crate::keys::PartitionKey;
 use crate::rebuild::Source;
 use crate::storage::LogStore;
 
@@ -24,7 +24,7 @@ impl LogStore {
     /// # Errors
     /// Fails if an object storage request fails or an object is corrupt.
     pub async fn remote_segments(&self, partition: &PartitionId) -> Result<Vec<RemoteSegment>> {
-        let key = PartitionKey::of(partition);
+        let key = partition.key();
         let manifest = self.newest_snapshot(key).await?;
         let Some(remote) = manifest.as_ref().and_then(|manifest| manifest.remote.as_ref()) else {
             return Ok(Vec::new());
@@ -74,7 +74,8 @@ fn encode(partition: &PartitionId, segments: Vec<RemoteSegment>) -> Result<Bytes
     let record = |segment| {
         let partition = partition.clone();
         let change = Change::Added(segment);
-        let event = Event { partition, broker_id: -1, timestamp_ms: -1, change, writer: None };
+        let event =
+            Event { partition, broker_id: NodeId::NONE, timestamp_ms: -1, change, writer: None };
         event.encode().map_err(|error| Error::Batch { detail: error.to_string() })
     };
     let records: Vec<Bytes> = segments.into_iter().map(record).collect::<Result<_>>()?;

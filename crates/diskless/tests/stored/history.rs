@@ -2,6 +2,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::Log;
 use ottla_wire::records::{BatchHeader, BatchViews, EndTransactionMarker};
 
@@ -17,11 +18,11 @@ pub struct Batch {
 #[derive(Debug, Default)]
 pub struct History {
     /// Contiguous batches from offset 0, each with the epoch in which it was first acknowledged.
-    batches: Vec<(Batch, i32)>,
+    batches: Vec<(Batch, LeaderEpoch)>,
     /// The highest log start offset that any replica could legitimately have.
     pub floor: i64,
     /// The last log start that a journal has confirmed, with the epoch of its leader.
-    pub deleted_before: (i64, i32),
+    pub deleted_before: (i64, LeaderEpoch),
 }
 
 /// Reads the local batches in `offsets`.
@@ -50,16 +51,16 @@ impl Batch {
 
 impl History {
     pub fn end(&self) -> i64 {
-        self.end_in(i32::MAX)
+        self.end_in(LeaderEpoch(i32::MAX))
     }
 
     /// Returns the end offset acknowledged by the leaders up to and including `epoch`.
-    pub fn end_in(&self, epoch: i32) -> i64 {
+    pub fn end_in(&self, epoch: LeaderEpoch) -> i64 {
         let last = self.batches.iter().rfind(|(_, acknowledged)| *acknowledged <= epoch);
         last.map_or(0, |(batch, _)| batch.header.next_offset())
     }
 
-    pub fn acknowledge(&mut self, batches: Vec<Batch>, epoch: i32) {
+    pub fn acknowledge(&mut self, batches: Vec<Batch>, epoch: LeaderEpoch) {
         for batch in batches {
             if batch.header.base_offset < self.end() {
                 self.check_known(&batch);
@@ -95,7 +96,12 @@ impl History {
         let from = self.floor.max(start);
         for header in local.iter().map(|batch| batch.header).filter(|it| it.base_offset >= from) {
             let epoch = log.epoch_for_offset(header.base_offset);
-            assert_eq!(epoch, Some(header.partition_leader_epoch), "offset {}", header.base_offset);
+            assert_eq!(
+                epoch,
+                Some(LeaderEpoch(header.partition_leader_epoch)),
+                "offset {}",
+                header.base_offset
+            );
         }
         let all: Vec<&Batch> = self
             .batches

@@ -9,6 +9,7 @@ use ottla_diskless::{
     ClusterView, Journal, JournalId, Journaled, Leader, LeaderLog, Leadership, LockedLog, LogStore,
     PartitionId, Parts,
 };
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::{
     AppendError, AppendOrigin, CleanerMemory, CleanupPolicy, FullSpeed, LeaderAppend, Log,
     LogConfig, OpenLog, Tiering, Verification,
@@ -56,7 +57,7 @@ pub struct World {
 pub struct View {
     pub offset: i64,
     pub topics: BTreeMap<Uuid, bool>,
-    pub brokers: BTreeMap<i32, i64>,
+    pub brokers: BTreeMap<NodeId, BrokerEpoch>,
 }
 
 pub struct Node {
@@ -73,7 +74,7 @@ pub struct Node {
 pub struct Replica {
     pub log: Log,
     /// The leader epoch, if this replica is the leader.
-    pub epoch: Option<i32>,
+    pub epoch: Option<LeaderEpoch>,
     pub is_serving: bool,
     /// True if acknowledgments wait for the journal rather than the disk.
     pub is_diskless: bool,
@@ -89,7 +90,7 @@ pub struct Handle {
     pub wants_snapshot: Notify,
     pub is_fenced: Mutex<bool>,
     history: Arc<Mutex<History>>,
-    epoch: i32,
+    epoch: LeaderEpoch,
 }
 
 pub fn partition(index: usize) -> PartitionId {
@@ -185,7 +186,7 @@ impl ClusterView for View {
         self.topics.get(&topic_id).copied()
     }
 
-    fn broker_epoch(&self, node_id: i32) -> Option<i64> {
+    fn broker_epoch(&self, node_id: NodeId) -> Option<BrokerEpoch> {
         self.brokers.get(&node_id).copied()
     }
 }
@@ -206,7 +207,7 @@ impl Node {
     }
 
     /// Starts the next process, after [`MemoryDisk::crash`] or [`MemoryDisk::kill`].
-    pub fn restart(&self, broker_epoch: i64) -> Self {
+    pub fn restart(&self, broker_epoch: BrokerEpoch) -> Self {
         self.replicas.iter().for_each(|replica| replica.lock().log.go_offline());
         let checkpoints = Vec::from_iter(self.replicas.iter().map(|it| it.lock().checkpoint));
         let id = JournalId { broker_epoch, ..self.id };
@@ -261,7 +262,7 @@ impl Node {
     pub fn lead(
         &self,
         index: usize,
-        epoch: i32,
+        epoch: LeaderEpoch,
         offset: i64,
         is_diskless: bool,
     ) -> (Leader<Handle>, Arc<Handle>) {
@@ -411,7 +412,8 @@ impl Replica {
 impl Handle {
     /// Checks the log of a new leader against the history, and serves it.
     pub fn serve(&self) {
-        let (replica, history) = (&mut *self.replica.lock(), &mut *self.history.lock());
+        let replica = &mut *self.replica.lock();
+        let history = &mut *self.history.lock();
         if replica.epoch != Some(self.epoch) {
             return;
         }

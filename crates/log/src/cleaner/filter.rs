@@ -2,6 +2,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use ottla_ids::ProducerEpoch;
 use ottla_wire::records::{BatchError, BatchView, RecordView, retain};
 
 use super::offset_map::OffsetMap;
@@ -72,7 +73,9 @@ impl Filter<'_> {
         }
         let is_last = |last: &LastBatch| match last.last_offset {
             Some(offset) => batch.last_offset() == offset,
-            None => batch.is_control() && batch.producer_epoch == last.producer_epoch,
+            None => {
+                batch.is_control() && ProducerEpoch(batch.producer_epoch) == last.producer_epoch
+            }
         };
         let safe = self.last_safe.get(&batch.producer_id);
         safe.is_some_and(|last| last.last_offset == batch.last_offset())

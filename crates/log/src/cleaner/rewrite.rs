@@ -3,6 +3,7 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use ottla_ids::ProducerEpoch;
 use ottla_wire::records::{BatchHeader, BatchView};
 use ottla_world::{Descriptors, Disk};
 
@@ -51,7 +52,7 @@ pub struct Compaction {
 /// A producer's last batch that is certain to survive a crash or truncation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LastSafe {
-    epoch: i16,
+    epoch: ProducerEpoch,
     pub(super) last_offset: i64,
 }
 
@@ -176,7 +177,7 @@ impl Compaction {
                 if !header.has_producer_id() || known.is_none_or(|known| known.is_safe) {
                     continue;
                 }
-                let epoch = header.producer_epoch;
+                let epoch = ProducerEpoch(header.producer_epoch);
                 let before = last.get(&header.producer_id);
                 // A marker is used only if its producer epoch has no data batches.
                 if !header.is_control() || before.is_none_or(|before| before.epoch != epoch) {

@@ -7,13 +7,14 @@
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
+use ottla_wire::TopicPartition;
 use ottla_world::Disk;
 
 use super::folder::LogDirectory;
 use crate::checkpoint::{read_offsets, write_offsets};
 use crate::error::{Error, Result};
 use crate::log::topic_id_written_ms;
-use crate::names::TopicPartition;
+use crate::names::parse_directory_name;
 
 pub(super) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub(super) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
@@ -115,10 +116,7 @@ impl LogDirectory {
     /// Returns the partitions that have a log or a future log in this directory.
     fn present_partitions(&self) -> Result<HashSet<TopicPartition>> {
         let entries = self.disk.read_dir(&self.path).map_err(Error::io("list", &self.path))?;
-        Ok(entries
-            .iter()
-            .filter_map(|entry| TopicPartition::from_directory_name(&entry.name))
-            .collect())
+        Ok(entries.iter().filter_map(|entry| parse_directory_name(&entry.name)).collect())
     }
 
     fn checkpoint(&self, file: &'static str, offsets: &OffsetsByPartition) -> Result<()> {

@@ -2,16 +2,15 @@
 //! opened.
 use std::path::{Path, PathBuf};
 
-use ottla_wal::LogKey;
-use ottla_wire::Uuid;
 use ottla_wire::records::HEADER_BYTES;
+use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};
 use ottla_world::OpenMode;
 use ottla_world::disk::read_up_to;
 
 use super::folder::LogDirectory;
 use crate::error::{Error, Result};
 use crate::log::topic_id_in;
-use crate::names::{FileKind, TopicPartition};
+use crate::names::FileKind;
 
 /// A summary of an unopened log, read from its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +26,8 @@ impl LogDirectory {
     pub fn contents_of(&self, partition: &TopicPartition) -> Result<LogContents> {
         let path = self.path.join(partition.to_string());
         let topic_id = topic_id_in(self.disk.as_ref(), &path)?;
-        let key = topic_id.map(|topic_id| LogKey { topic_id, partition: partition.partition });
+        let key =
+            topic_id.map(|topic_id| TopicIdPartition { topic_id, partition: partition.partition });
         let mut has_records = key.is_some_and(|key| self.is_journaled(key));
         for entry in self.disk.read_dir(&path).map_err(Error::io("list", &path))? {
             let Some((base_offset, FileKind::Records)) = FileKind::parse(&entry.name) else {

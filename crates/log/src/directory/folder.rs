@@ -3,18 +3,18 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ottla_wire::Uuid;
+use ottla_ids::BrokerEpoch;
+use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::disk::{Lock, read_file, replace_file};
 use ottla_world::{Descriptors, Disk};
 use parking_lot::Mutex;
 
 use super::checkpoints::{CheckpointedNames, HIGH_WATERMARKS, OffsetsByPartition, lenient_offsets};
 use super::inventory::Inventory;
-use super::journaled::DirectoryWal;
+use super::wal::DirectoryWal;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::log::{Log, OpenLog, topic_id_in};
-use crate::names::TopicPartition;
 
 const LOCK: &str = ".lock";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
@@ -35,7 +35,7 @@ pub struct LogDirectory {
     pub(super) checkpointed: Mutex<CheckpointedNames>,
     pub(super) inventory: Arc<Inventory>,
     /// Broker epoch from the clean shutdown marker, read when the directory was opened.
-    pub(super) clean_shutdown: Option<i64>,
+    pub(super) clean_shutdown: Option<BrokerEpoch>,
     pub(super) descriptors: Arc<Descriptors>,
     pub(super) journal: Option<DirectoryWal>,
     #[expect(dead_code, reason = "held, not used")]
@@ -113,11 +113,11 @@ impl LogDirectory {
 
     /// Returns the broker epoch recorded at the last shutdown, or `None` if the shutdown was
     /// unclean.
-    pub fn clean_shutdown_broker_epoch(&self) -> Option<i64> {
+    pub fn clean_shutdown_broker_epoch(&self) -> Option<BrokerEpoch> {
         self.clean_shutdown
     }
 
-    fn take_clean_shutdown(&self) -> Result<Option<i64>> {
+    fn take_clean_shutdown(&self) -> Result<Option<BrokerEpoch>> {
         let path = self.path.join(CLEAN_SHUTDOWN);
         let contents = match read_file(self.disk.as_ref(), &path, 4096) {
             Ok(contents) => Some(contents),
@@ -136,7 +136,7 @@ impl LogDirectory {
 
     /// Writes `.kafka_cleanshutdown`. Every log must be closed and the recovery points checkpointed
     /// first.
-    pub fn mark_clean_shutdown(&self, broker_epoch: i64) -> Result<()> {
+    pub fn mark_clean_shutdown(&self, broker_epoch: BrokerEpoch) -> Result<()> {
         let path = self.path.join(CLEAN_SHUTDOWN);
         let contents = format!(r#"{{"version":0,"brokerEpoch":{broker_epoch}}}"#);
         replace_file(self.disk.as_ref(), &path, contents.as_bytes())
@@ -282,9 +282,9 @@ fn aside_name(partition: &TopicPartition, unique: &str, kind: &str) -> String {
 
 /// Parses the number after `"brokerEpoch":`. Returns -1 if it is missing, as in markers written by
 /// older versions.
-fn broker_epoch_of(contents: &[u8]) -> i64 {
+fn broker_epoch_of(contents: &[u8]) -> BrokerEpoch {
     let text = String::from_utf8_lossy(contents);
-    let Some((_, after)) = text.split_once("\"brokerEpoch\":") else { return -1 };
+    let Some((_, after)) = text.split_once("\"brokerEpoch\":") else { return BrokerEpoch::NONE };
     let number = after.trim_start().split([',', '}', ' ']).next().unwrap_or_default();
-    number.parse().unwrap_or(-1)
+    number.parse().unwrap_or(BrokerEpoch::NONE)
 }

@@ -14,12 +14,10 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ottla_wire::Uuid;
+use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::disk::{read_file, replace_file, write_all_at};
 use ottla_world::{Disk, OpenMode};
 use parking_lot::Mutex;
-
-use crate::names::TopicPartition;
 
 const FILE_NAME: &str = "ottla-inventory";
 const HEADER: &str = "version: 0\n";

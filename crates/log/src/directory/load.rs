@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use ottla_wire::TopicPartition;
 use parking_lot::Mutex;
 
 use super::checkpoints::{LOG_STARTS, OffsetsByPartition, RECOVERY_POINTS};
@@ -11,7 +12,7 @@ use super::moving::FutureLog;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::log::{Log, OpenLog, RecoveryWatch, UnopenedLog};
-use crate::names::{FUTURE_SUFFIX, TopicPartition};
+use crate::names::{FUTURE_SUFFIX, parse_directory_name};
 
 /// The metadata log, which the node manages separately.
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -73,8 +74,8 @@ impl LogDirectory {
                     directory = entry.name,
                     "keeping the directory of an unknown partition; remove it if it is not needed"
                 );
-            } else if let Some(partition) = TopicPartition::from_directory_name(&entry.name)
-                && partition.topic != METADATA_TOPIC
+            } else if let Some(partition) = parse_directory_name(&entry.name)
+                && &*partition.topic != METADATA_TOPIC
             {
                 if entry.name.ends_with(FUTURE_SUFFIX) {
                     let path = self.path.join(&entry.name);

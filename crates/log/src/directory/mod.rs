@@ -5,20 +5,20 @@
 //! - `checkpoints`: the checkpoint files
 //! - `inventory`: the logs that have held records
 //! - `load`: lists and opens logs
-//! - `journaled`: restores records from the write-ahead log (WAL)
+//! - `wal`: restores records from the write-ahead log (WAL)
 //! - `moving`: future logs, for moves between directories
 //! - `duplicate`: logs that also exist in another directory
 mod checkpoints;
 mod duplicate;
 mod folder;
 mod inventory;
-#[cfg(test)]
-mod journal_tests;
-mod journaled;
 mod load;
 mod moving;
 #[cfg(test)]
 mod tests;
+mod wal;
+#[cfg(test)]
+mod wal_tests;
 
 pub use checkpoints::OffsetsByPartition;
 pub use duplicate::LogContents;

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ottla_wire::Uuid;
+use ottla_wire::{TopicPartition, Uuid};
 
 use super::folder::{LogDirectory, NAME_BYTES_MAX};
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::log::{Log, OpenLog, topic_id_in};
-use crate::names::{FUTURE_SUFFIX, TopicPartition};
+use crate::names::FUTURE_SUFFIX;
 
 /// A future log left by an earlier process.
 #[derive(Clone, Debug, PartialEq, Eq)]

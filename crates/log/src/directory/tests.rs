@@ -3,8 +3,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_wire::Uuid;
+use ottla_ids::BrokerEpoch;
 use ottla_wire::records::{BatchBuilder, BatchOptions};
+use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Disk;
 use ottla_world::disk::replace_file;
 use ottla_world::memory::MemoryDisk;
@@ -16,7 +17,6 @@ use crate::config::LogConfig;
 use crate::error::Error;
 use crate::fixture::{NOW, leader};
 use crate::log::Log;
-use crate::names::TopicPartition;
 
 fn config() -> Arc<LogConfig> {
     Arc::new(LogConfig { segment_index_bytes: 240, ..LogConfig::default() })
@@ -59,11 +59,11 @@ fn logs_are_loaded_with_their_checkpoints() {
     directory.checkpoint_high_watermarks(&points).unwrap();
     let starts = OffsetsByPartition::from([(partition(4), 3)]);
     directory.checkpoint_log_start_offsets(&starts).unwrap();
-    directory.mark_clean_shutdown(42).unwrap();
+    directory.mark_clean_shutdown(BrokerEpoch(42)).unwrap();
     drop(directory);
 
     let directory = open(&disk);
-    assert_eq!(directory.clean_shutdown_broker_epoch(), Some(42));
+    assert_eq!(directory.clean_shutdown_broker_epoch(), Some(BrokerEpoch(42)));
     assert!(
         !disk.exists(Path::new("/data/.kafka_cleanshutdown")).unwrap(),
         "it vouches for one start"
@@ -166,7 +166,7 @@ fn clean_shutdown_marker_is_used_once() {
     let mut used_up = 0;
     for (seed, operations) in (0..40).flat_map(|seed| (0..4).map(move |after| (seed, after))) {
         let disk = MemoryDisk::new(seed);
-        open(&disk).mark_clean_shutdown(7).unwrap();
+        open(&disk).mark_clean_shutdown(BrokerEpoch(7)).unwrap();
         disk.stop_after(operations);
         killed +=
             u32::from(LogDirectory::open(Arc::new(disk.clone()), Path::new("/data")).is_err());

@@ -1,7 +1,8 @@
 //! Appends records to the log as leader or follower.
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_wire::ErrorCode;
-use ottla_wire::records::{HEADER_BYTES, NO_PARTITION_LEADER_EPOCH, TimestampType};
+use ottla_wire::records::{HEADER_BYTES, TimestampType};
 
 use super::Log;
 use super::condition::Needs;
@@ -15,7 +16,7 @@ use crate::segment::{AppendedBatch, LogPosition};
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderAppend {
     /// The leader epoch to write into every batch.
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// Wall-clock time in milliseconds since the Unix epoch.
     pub now_ms: i64,
     /// `transaction.version` of the coordinator that writes a marker (0, 1 or 2); 0 for anything else.
@@ -44,7 +45,7 @@ pub struct Appended {
     pub duplicate: bool,
     /// Leader epoch in which the batch was appended or detected as a duplicate, or -1 if there was
     /// nothing to append.
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
 }
 
 impl Log {
@@ -111,7 +112,7 @@ impl Log {
     pub fn append_as_follower(
         &mut self,
         records: Bytes,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         now_ms: i64,
     ) -> std::result::Result<Appended, AppendError> {
         self.require(Needs::Room)?;
@@ -126,7 +127,7 @@ impl Log {
     ) -> std::result::Result<Appended, AppendError> {
         let mut batch = *batches.batches.first().expect("validation lets nothing empty through");
         batch.header.base_offset = self.log_end;
-        batch.header.partition_leader_epoch = options.leader_epoch;
+        batch.header.partition_leader_epoch = options.leader_epoch.0;
         let bytes = batches.bytes.len();
         self.check_segment_holds(bytes)?;
         if batch.header.has_producer_id() {
@@ -202,7 +203,7 @@ impl Log {
         })
     }
 
-    fn duplicate(&self, known: &RememberedBatch, leader_epoch: i32) -> Appended {
+    fn duplicate(&self, known: &RememberedBatch, leader_epoch: LeaderEpoch) -> Appended {
         Appended {
             base_offset: known.first_offset(),
             last_offset: known.last_offset,
@@ -218,10 +219,12 @@ impl Log {
     fn append_with_offsets(
         &mut self,
         batches: ValidatedBatches,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
     ) -> std::result::Result<Appended, AppendError> {
         self.require_epoch(&batches, leader_epoch)?;
-        let newer = |batch: &ValidatedBatch| batch.header.partition_leader_epoch > leader_epoch;
+        let newer = |batch: &ValidatedBatch| {
+            LeaderEpoch(batch.header.partition_leader_epoch) > leader_epoch
+        };
         let kept = batches.batches.iter().position(newer).unwrap_or(batches.batches.len());
         let kept = &batches.batches[..kept];
         let (Some(first), Some(last)) = (kept.first(), kept.last()) else {
@@ -268,19 +271,20 @@ impl Log {
             record_count: kept.iter().map(|batch| i64::from(batch.header.count)).sum(),
             bytes,
             duplicate: false,
-            leader_epoch: last.header.partition_leader_epoch,
+            leader_epoch: LeaderEpoch(last.header.partition_leader_epoch),
         })
     }
 
     fn require_epoch(
         &self,
         batches: &ValidatedBatches,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
     ) -> std::result::Result<(), Refusal> {
         if batches.origin != AppendOrigin::RaftLeader {
             return Ok(());
         }
-        let epochs = batches.batches.iter().map(|batch| batch.header.partition_leader_epoch);
+        let epochs =
+            batches.batches.iter().map(|batch| LeaderEpoch(batch.header.partition_leader_epoch));
         match epochs.into_iter().find(|epoch| *epoch != leader_epoch) {
             None => Ok(()),
             Some(epoch) => Err(Refusal::new(
@@ -319,7 +323,7 @@ impl Log {
             record_count: 0,
             bytes: 0,
             duplicate: false,
-            leader_epoch: -1,
+            leader_epoch: LeaderEpoch::NONE,
         }
     }
 
@@ -358,8 +362,8 @@ impl Log {
     fn write(&mut self, pieces: [&[u8]; 2], batches: &[ValidatedBatch], now_ms: i64) -> Result<()> {
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Ok(()) };
         for batch in batches {
-            let epoch = batch.header.partition_leader_epoch;
-            if epoch != NO_PARTITION_LEADER_EPOCH {
+            let epoch = LeaderEpoch(batch.header.partition_leader_epoch);
+            if epoch != LeaderEpoch::NONE {
                 self.assign_epoch(epoch, batch.header.base_offset)?;
             }
         }
@@ -386,7 +390,12 @@ impl Log {
         }
         let base_offset = first.header.base_offset;
         let last_offset = last.header.last_offset();
-        self.journal(base_offset, last_offset, last.header.partition_leader_epoch, pieces)?;
+        self.journal(
+            base_offset,
+            last_offset,
+            LeaderEpoch(last.header.partition_leader_epoch),
+            pieces,
+        )?;
         self.log_end = last.header.next_offset();
         self.records_end = self.log_end;
         self.update_inventory();

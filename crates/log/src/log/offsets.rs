@@ -1,5 +1,6 @@
 //! The high watermark, last stable offset and log start offset, and lookups by leader epoch and
 //! timestamp.
+use ottla_ids::LeaderEpoch;
 use ottla_wal::Event;
 use ottla_wire::ErrorCode;
 
@@ -31,7 +32,7 @@ pub struct TimestampOffset {
     /// The record's offset.
     pub offset: i64,
     /// The leader epoch it was written in, or -1.
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
 }
 
 impl From<TimestampedRecord> for TimestampOffset {
@@ -173,7 +174,7 @@ impl Log {
     }
 
     /// Returns the end of a leader epoch, or `None` if the epoch is unknown.
-    pub fn end_offset_for_epoch(&self, leader_epoch: i32) -> Option<EpochEnd> {
+    pub fn end_offset_for_epoch(&self, leader_epoch: LeaderEpoch) -> Option<EpochEnd> {
         let end = self.epochs.end_of(leader_epoch, self.log_end)?;
         let first_shown = self.hides_remote_start().then(|| self.epochs.epoch_of(self.log_start));
         Some(match first_shown.flatten() {
@@ -185,30 +186,34 @@ impl Log {
     }
 
     /// Returns the leader epoch in which `offset` was written.
-    pub fn epoch_for_offset(&self, offset: i64) -> Option<i32> {
+    pub fn epoch_for_offset(&self, offset: i64) -> Option<LeaderEpoch> {
         self.epochs
             .epoch_of(offset)
             .filter(|_| offset >= self.log_start || !self.hides_remote_start())
     }
 
     /// Returns the latest leader epoch in the log.
-    pub fn latest_epoch(&self) -> Option<i32> {
+    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest().map(|latest| latest.leader_epoch)
     }
 
     /// Returns the leader epoch of the log start offset, if known.
-    pub fn earliest_epoch(&self) -> Option<i32> {
+    pub fn earliest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.epoch_of(self.log_start_offset())
     }
 
     /// Records that `leader_epoch` starts at the log end offset. Called on becoming leader.
-    pub fn assign_epoch_start(&mut self, leader_epoch: i32) -> Result<()> {
+    pub fn assign_epoch_start(&mut self, leader_epoch: LeaderEpoch) -> Result<()> {
         self.require(Needs::Records)?;
         self.epochs.announce(leader_epoch, self.log_end);
         Ok(())
     }
 
-    pub(super) fn assign_epoch(&mut self, leader_epoch: i32, start_offset: i64) -> Result<()> {
+    pub(super) fn assign_epoch(
+        &mut self,
+        leader_epoch: LeaderEpoch,
+        start_offset: i64,
+    ) -> Result<()> {
         self.epochs.assign(leader_epoch, start_offset)
     }
 }

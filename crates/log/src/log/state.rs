@@ -3,7 +3,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ottla_wire::Uuid;
+use ottla_ids::ProducerEpoch;
+use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Disk;
 
 use super::condition::Condition;
@@ -16,7 +17,6 @@ use crate::append::AppendPolicy;
 use crate::config::LogConfig;
 use crate::directory::Inventory;
 use crate::epochs::LeaderEpochs;
-use crate::names::TopicPartition;
 use crate::producers::{ActiveProducer, Producers};
 use crate::segment::{Segment, SegmentLocation};
 
@@ -115,7 +115,7 @@ impl Log {
     }
 
     /// Returns true if `producer_id` has an open transaction in `producer_epoch`.
-    pub fn has_open_transaction(&self, producer_id: i64, producer_epoch: i16) -> bool {
+    pub fn has_open_transaction(&self, producer_id: i64, producer_epoch: ProducerEpoch) -> bool {
         self.producers.has_open_transaction(producer_id, producer_epoch)
     }
 

@@ -4,6 +4,8 @@
 //! The table's position is not stored with the log. Until it is set, for example after a restart,
 //! all records are kept. The hold is measured from a segment's last write rather than from record
 //! timestamps, which producers control.
+use ottla_ids::LeaderEpoch;
+
 use super::Log;
 use super::retention::Reason;
 use crate::error::Result;
@@ -14,7 +16,7 @@ pub struct TablePosition {
     /// The first offset that the table does not have.
     pub next_offset: i64,
     /// The offset and the leader epoch of the last record that the table has read.
-    pub last_record: Option<(i64, i32)>,
+    pub last_record: Option<(i64, LeaderEpoch)>,
 }
 
 /// A hold on the records that a table does not have yet.

@@ -1,6 +1,7 @@
 //! Validates a producer's next batch against its epoch, sequence and transaction state.
+use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_wire::ErrorCode;
-use ottla_wire::records::{BatchHeader, NO_PRODUCER_EPOCH};
+use ottla_wire::records::BatchHeader;
 
 use super::Marker;
 use super::entry::{Producer, RememberedBatch};
@@ -65,7 +66,8 @@ fn check_open(
     append: &ProducerAppend<'_>,
 ) -> Result<(), Refusal> {
     let header = append.header;
-    let is_open = producer.transaction_start.is_some() && producer.epoch == header.producer_epoch;
+    let is_open = producer.transaction_start.is_some()
+        && producer.epoch == ProducerEpoch(header.producer_epoch);
     if !header.is_transactional() || is_open || is_verified {
         return Ok(());
     }
@@ -102,7 +104,7 @@ fn check_marker(
     marker: &Marker,
 ) -> Result<(), Refusal> {
     check_epoch(producer, append, append.transaction_version)?;
-    let epoch = marker.marker.coordinator_epoch;
+    let epoch = LeaderEpoch(marker.marker.coordinator_epoch);
     if producer.coordinator_epoch > epoch {
         return Err(Refusal::new(
             ErrorCode::TransactionCoordinatorFenced,
@@ -126,7 +128,7 @@ fn check_epoch(
     append: &ProducerAppend<'_>,
     transaction_version: i16,
 ) -> Result<(), Refusal> {
-    let epoch = append.header.producer_epoch;
+    let epoch = ProducerEpoch(append.header.producer_epoch);
     let current = producer.epoch;
     let strictly = transaction_version >= 2;
     let stale = if strictly { epoch <= current } else { epoch < current };
@@ -167,7 +169,7 @@ fn check_first_sequence(
     // Late batches (from an old epoch, or duplicates) also start verifications, and must not block
     // this batch.
     let is_next = producer.last().is_some() && check_sequence(producer, append).is_ok();
-    if pending.epoch != header.producer_epoch || is_next {
+    if pending.epoch != ProducerEpoch(header.producer_epoch) || is_next {
         return Ok(());
     }
     if sequence > pending.lowest_sequence {
@@ -184,8 +186,8 @@ fn check_sequence(producer: &Producer, append: &ProducerAppend<'_>) -> Result<()
     let header = append.header;
     let sequence = header.base_sequence;
     let place = format_args!("offset {} in partition {}", header.base_offset, append.partition);
-    if header.producer_epoch != producer.epoch {
-        if sequence != 0 && producer.epoch != NO_PRODUCER_EPOCH {
+    if ProducerEpoch(header.producer_epoch) != producer.epoch {
+        if sequence != 0 && producer.epoch != ProducerEpoch::NONE {
             return Err(out_of_order(format!(
                 "Invalid sequence number for new epoch of producer {}at {place}: {} (request epoch), \
                  {sequence} (seq. number), {} (current producer epoch)",
@@ -197,7 +199,7 @@ fn check_sequence(producer: &Producer, append: &ProducerAppend<'_>) -> Result<()
     // A producer known only from a marker has last sequence -1, so its sequence restarts at 0.
     let last = producer.last_sequence();
     let follows = sequence == if last == i32::MAX { 0 } else { last + 1 };
-    if producer.epoch == NO_PRODUCER_EPOCH || follows {
+    if producer.epoch == ProducerEpoch::NONE || follows {
         return Ok(());
     }
     Err(out_of_order(format!(

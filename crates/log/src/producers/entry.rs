@@ -1,9 +1,8 @@
 //! The state of one producer.
 use std::collections::VecDeque;
 
-use ottla_wire::records::{
-    BatchHeader, NO_PRODUCER_EPOCH, NO_SEQUENCE, decrement_sequence, increment_sequence,
-};
+use ottla_ids::{LeaderEpoch, ProducerEpoch};
+use ottla_wire::records::{BatchHeader, NO_SEQUENCE, decrement_sequence, increment_sequence};
 
 use super::ActiveProducer;
 
@@ -32,8 +31,8 @@ impl RememberedBatch {
 #[derive(Clone, Debug)]
 pub(super) struct Producer {
     pub(super) producer_id: i64,
-    pub(super) epoch: i16,
-    pub(super) coordinator_epoch: i32,
+    pub(super) epoch: ProducerEpoch,
+    pub(super) coordinator_epoch: LeaderEpoch,
     pub(super) last_timestamp: i64,
     pub(super) transaction_start: Option<i64>,
     /// Last offset of the producer's latest batch or marker, or -1 if the producer is known only
@@ -46,8 +45,8 @@ impl Producer {
     pub(super) fn new(producer_id: i64) -> Producer {
         Producer {
             producer_id,
-            epoch: NO_PRODUCER_EPOCH,
-            coordinator_epoch: -1,
+            epoch: ProducerEpoch::NONE,
+            coordinator_epoch: LeaderEpoch::NONE,
             last_timestamp: -1,
             transaction_start: None,
             newest_offset: -1,
@@ -75,16 +74,16 @@ impl Producer {
 
     /// Updates the epoch and timestamp from a batch. A new epoch resets the sequence.
     pub(super) fn bump(&mut self, header: &BatchHeader) {
-        if self.epoch != header.producer_epoch {
+        if self.epoch != ProducerEpoch(header.producer_epoch) {
             self.batches.clear();
-            self.epoch = header.producer_epoch;
+            self.epoch = ProducerEpoch(header.producer_epoch);
         }
         self.last_timestamp = header.max_timestamp;
         self.newest_offset = header.last_offset();
     }
 
     /// Returns true if there may be batches of `epoch` below `offset` that are not retained here.
-    pub(super) fn may_have_earlier(&self, epoch: i16, offset: i64) -> bool {
+    pub(super) fn may_have_earlier(&self, epoch: ProducerEpoch, offset: i64) -> bool {
         self.epoch == epoch
             && self.batches.len() < REMEMBERED_BATCHES
             && self.batches.front().is_some_and(|first| first.first_offset() < offset)
@@ -123,7 +122,7 @@ impl Producer {
 
     /// Returns the retained batch that `header` duplicates, if any.
     pub(super) fn find_duplicate(&self, header: &BatchHeader) -> Option<RememberedBatch> {
-        if header.producer_epoch != self.epoch {
+        if ProducerEpoch(header.producer_epoch) != self.epoch {
             return None;
         }
         let same = |batch: &&RememberedBatch| {

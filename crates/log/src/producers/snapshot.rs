@@ -6,6 +6,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_wire::codec::{decode_numbered, encode_numbered};
 use ottla_wire::messages::producer_snapshot::{ProducerEntry, ProducerSnapshot};
 use ottla_wire::records::{NO_SEQUENCE, crc32c};
@@ -46,12 +47,12 @@ pub(super) fn encode<'a>(
 fn entry_of(producer: &Producer, batch: Option<&RememberedBatch>, timestamp: i64) -> ProducerEntry {
     ProducerEntry {
         producer_id: producer.producer_id,
-        epoch: producer.epoch,
+        epoch: producer.epoch.0,
         last_sequence: batch.map_or(NO_SEQUENCE, |batch| batch.last_sequence),
         last_offset: batch.map_or(-1, |batch| batch.last_offset),
         offset_delta: batch.map_or(0, |batch| batch.offset_delta),
         timestamp,
-        coordinator_epoch: producer.coordinator_epoch,
+        coordinator_epoch: producer.coordinator_epoch.0,
         current_txn_first_offset: producer.transaction_start.unwrap_or(-1),
     }
 }
@@ -82,8 +83,8 @@ pub(super) fn decode(path: &Path, bytes: &Bytes) -> Result<Vec<Producer>> {
 fn producer_of(entry: ProducerEntry) -> Producer {
     let ProducerEntry { last_sequence, last_offset, offset_delta, timestamp, .. } = entry;
     let mut producer = Producer::new(entry.producer_id);
-    producer.epoch = entry.epoch;
-    producer.coordinator_epoch = entry.coordinator_epoch;
+    producer.epoch = ProducerEpoch(entry.epoch);
+    producer.coordinator_epoch = LeaderEpoch(entry.coordinator_epoch);
     producer.last_timestamp = timestamp;
     producer.transaction_start = Some(entry.current_txn_first_offset).filter(|first| *first >= 0);
     if last_offset >= 0 {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_ids::ProducerEpoch;
 use ottla_wire::records::BatchHeader;
 use ottla_world::disk::replace_file_unsynced;
 
@@ -135,8 +136,9 @@ impl Producers {
     /// A snapshot may hold only each producer's last batch, but five can be in flight.
     pub(crate) fn unread_before(&self, header: &BatchHeader) -> Option<i64> {
         let producer = self.producers.get(&header.producer_id)?;
-        self.unread_before
-            .filter(|offset| producer.may_have_earlier(header.producer_epoch, *offset))
+        self.unread_before.filter(|offset| {
+            producer.may_have_earlier(ProducerEpoch(header.producer_epoch), *offset)
+        })
     }
 
     /// Returns an empty state for a replay starting at `offset`.

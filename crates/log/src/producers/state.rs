@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_wire::records::{BatchHeader, EndTransactionMarker};
 use ottla_world::Disk;
 
@@ -19,13 +20,13 @@ pub struct ActiveProducer {
     /// Producer id.
     pub producer_id: i64,
     /// The producer's latest epoch.
-    pub producer_epoch: i16,
+    pub producer_epoch: ProducerEpoch,
     /// Sequence of its last record.
     pub last_sequence: i32,
     /// Timestamp of its last batch.
     pub last_timestamp: i64,
     /// Epoch of the coordinator that wrote its last marker, or -1.
-    pub coordinator_epoch: i32,
+    pub coordinator_epoch: LeaderEpoch,
     /// First offset of its open transaction, or -1.
     pub current_transaction_start_offset: i64,
 }
@@ -166,7 +167,11 @@ impl Producers {
     }
 
     /// Returns true if `producer_id` has an open transaction in `producer_epoch`.
-    pub(crate) fn has_open_transaction(&self, producer_id: i64, producer_epoch: i16) -> bool {
+    pub(crate) fn has_open_transaction(
+        &self,
+        producer_id: i64,
+        producer_epoch: ProducerEpoch,
+    ) -> bool {
         self.producers.get(&producer_id).is_some_and(|producer| {
             producer.transaction_start.is_some() && producer.epoch == producer_epoch
         })
@@ -183,10 +188,10 @@ impl Producers {
         if !header.has_producer_id() {
             return None;
         }
-        match header.is_control() {
-            true => self.verifications.marker(header.producer_id, header.producer_epoch),
-            false if header.is_transactional() => self.verifications.end(header.producer_id),
-            false => {}
+        if header.is_control() {
+            self.verifications.marker(header.producer_id, ProducerEpoch(header.producer_epoch));
+        } else if header.is_transactional() {
+            self.verifications.end(header.producer_id);
         }
         let producer = (self.producers.entry(header.producer_id))
             .or_insert_with(|| Producer::new(header.producer_id));
@@ -211,7 +216,7 @@ impl Producers {
     fn end_transaction(&mut self, header: &BatchHeader, marker: Marker) -> Option<AbortedRange> {
         let producer = self.producers.get_mut(&header.producer_id)?;
         producer.bump(header);
-        producer.coordinator_epoch = marker.marker.coordinator_epoch;
+        producer.coordinator_epoch = LeaderEpoch(marker.marker.coordinator_epoch);
         producer.last_timestamp = marker.timestamp;
         let first_offset = producer.transaction_start.take()?;
         let last_offset = header.base_offset;
@@ -331,7 +336,7 @@ impl Producers {
 /// Last batch of a producer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LastBatch {
-    pub(crate) producer_epoch: i16,
+    pub(crate) producer_epoch: ProducerEpoch,
     /// Last offset of its last data batch, if one is remembered.
     pub(crate) last_offset: Option<i64>,
     /// True if the batch is on disk and committed, so that it survives any crash or truncation.

@@ -11,6 +11,8 @@
 //! are never reused, so a stale confirmation cannot open a transaction.
 use std::collections::HashMap;
 
+use ottla_ids::ProducerEpoch;
+
 /// Identifies one verification with the transaction coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VerificationGuard(u64);
@@ -30,7 +32,7 @@ pub struct Verifying {
     /// Producer id.
     pub producer_id: i64,
     /// Producer epoch.
-    pub producer_epoch: i16,
+    pub producer_epoch: ProducerEpoch,
     /// Base sequence of the batch. If several batches are pending, the lowest must be appended
     /// first.
     pub base_sequence: i32,
@@ -42,7 +44,7 @@ pub struct Verifying {
 #[derive(Debug)]
 pub(super) struct PendingVerification {
     guard: VerificationGuard,
-    pub(super) epoch: i16,
+    pub(super) epoch: ProducerEpoch,
     pub(super) lowest_sequence: i32,
     pub(super) starts_at_zero: bool,
     since: i64,
@@ -93,7 +95,7 @@ impl Verifications {
     /// Invalidates the producer's guard, unless the marker belongs to the previous transaction. A
     /// coordinator rewrites its markers after it is reloaded or gets no response. Such markers
     /// cannot be recognized before `transaction.version` 2.
-    pub(super) fn marker(&mut self, producer_id: i64, epoch: i16) {
+    pub(super) fn marker(&mut self, producer_id: i64, epoch: ProducerEpoch) {
         let is_of_former =
             |pending: &PendingVerification| pending.starts_at_zero && epoch <= pending.epoch;
         if !self.of(producer_id).is_some_and(is_of_former) {

@@ -1,4 +1,5 @@
 //! Lookups by offset and timestamp within a segment.
+use ottla_ids::LeaderEpoch;
 use ottla_wire::records::{BatchHeader, BatchView};
 
 use super::{Found, Located, Scan, Segment};
@@ -17,7 +18,7 @@ pub(crate) struct LogPosition {
 pub(crate) struct TimestampedRecord {
     pub(crate) timestamp: i64,
     pub(crate) offset: i64,
-    pub(crate) leader_epoch: i32,
+    pub(crate) leader_epoch: LeaderEpoch,
 }
 
 impl Segment {
@@ -40,7 +41,7 @@ impl Segment {
         &self,
         base_offset: i64,
         last_offset: i64,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
     ) -> Result<bool> {
         let mut scan = self.scan_from(base_offset)?;
         let mut has_begun = false;
@@ -51,7 +52,9 @@ impl Segment {
             has_begun |= header.base_offset == base_offset;
             if !has_begun || header.last_offset() >= last_offset {
                 let is_last = header.last_offset() == last_offset;
-                return Ok(has_begun && is_last && header.partition_leader_epoch == leader_epoch);
+                return Ok(has_begun
+                    && is_last
+                    && LeaderEpoch(header.partition_leader_epoch) == leader_epoch);
             }
         }
         Ok(false)
@@ -152,7 +155,7 @@ impl Segment {
             let batch = BatchView::first(scan.borrow(&located)?).map_err(failed)?;
             let found = batch.find_record(record_bytes_max, &is_wanted).map_err(failed)?;
             if let Some((offset, timestamp)) = found {
-                let leader_epoch = located.header.partition_leader_epoch;
+                let leader_epoch = LeaderEpoch(located.header.partition_leader_epoch);
                 return Ok(Some(TimestampedRecord { timestamp, offset, leader_epoch }));
             }
         }

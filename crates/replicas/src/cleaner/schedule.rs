@@ -7,8 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_log::{Compaction, CompactionNeed, Error, TopicPartition};
+use ottla_log::{Compaction, CompactionNeed, Error};
 use ottla_supervision::Job;
+use ottla_wire::TopicPartition;
 use parking_lot::Mutex;
 
 use crate::jobs::CLEANER;
@@ -67,7 +68,8 @@ fn log_id(partition: &Partition) -> LogId {
 }
 
 /// Returns the partition if it still has this generation of the log.
-fn hosted(partitions: &ReplicaManager, (name, generation): &LogId) -> Option<Arc<Partition>> {
+fn hosted(partitions: &ReplicaManager, id: &LogId) -> Option<Arc<Partition>> {
+    let (name, generation) = id;
     partitions.online(name).filter(|partition| partition.generation() == *generation)
 }
 

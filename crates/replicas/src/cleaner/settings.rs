@@ -74,13 +74,14 @@ impl CleanerSettings {
 
 #[cfg(test)]
 mod tests {
+    use ottla_ids::NodeId;
     use ottla_metadata::MetadataImage;
 
     use super::*;
 
     #[test]
     fn defaults_are_those_of_the_table() {
-        let values = BrokerValues::new(Default::default(), 1, &MetadataImage::empty());
+        let values = BrokerValues::new(Default::default(), NodeId(1), &MetadataImage::empty());
         assert_eq!(CleanerSettings::of(&values), CleanerSettings::default());
     }
 

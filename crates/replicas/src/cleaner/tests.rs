@@ -4,6 +4,7 @@ use std::io::IoSlice;
 use std::path::Path;
 
 use bytes::Bytes;
+use ottla_ids::BrokerEpoch;
 use ottla_log::{Isolation, ReadOptions};
 use ottla_metadata::MetadataImage;
 use ottla_wire::messages::{ConfigRecord, MetadataRecord};
@@ -107,7 +108,7 @@ async fn compaction_keeps_the_last_record_of_each_key_and_its_progress() {
     let image = MetadataImage::clone(&fixture.image);
     let disk = fixture.disk.clone();
     let clock = fixture.clock.clone();
-    fixture.partitions().shutdown(1, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
     drop(fixture);
     let mut fixture = Fixture::on(disk, clock, &["/data"], image);
     assert!(!fixture.broker.cleaner.clean_once());
@@ -247,7 +248,7 @@ async fn checkpointed_progress_does_not_apply_to_a_log_that_was_created_later() 
     let id = fixture.create("t", 1, &COMPACT);
     write(&fixture, "t", 3, 40);
     assert!(fixture.broker.cleaner.clean_once());
-    fixture.partitions().shutdown(1, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
     let Fixture { disk, clock, image, broker } = fixture;
     drop(broker);
     let mut fixture = Fixture::on(disk, clock, &["/data"], image.as_ref().clone());

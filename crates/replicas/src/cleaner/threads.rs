@@ -55,7 +55,7 @@ impl Cleaner {
         let shared = Shared {
             schedule: Schedule::load(&partitions),
             partitions,
-            throttle: Mutex::new(Throttle::new(clock.monotonic())),
+            throttle: Mutex::new(Throttle::new(clock.monotonic_time())),
             clock,
             metrics: CleanerMetrics::default(),
             control: Mutex::new(Control {

@@ -47,7 +47,7 @@ fn clean(run_control: &RunControl<'_>, partition: &Partition, number: usize, now
     let Some(plan) = shared.schedule.plan(partition, turn, now_ms) else { return };
     let topic = partition.topic();
     let index = partition.index();
-    let begun = shared.clock.monotonic();
+    let begun = shared.clock.monotonic_time();
     let cleaned = match plan.run(&shared.settings().memory(), now_ms, run_control) {
         Ok(cleaned) => cleaned,
         Err(Error::Stopped { .. }) => return,
@@ -76,7 +76,7 @@ fn clean(run_control: &RunControl<'_>, partition: &Partition, number: usize, now
             return shared.schedule.failed(partition, &error, now_ms);
         }
     }
-    let took = shared.clock.monotonic().saturating_sub(begun);
+    let took = shared.clock.monotonic_time().duration_since(begun);
     shared.metrics.ran(number, Run { took, stats });
     if to <= plan.first_dirty() {
         return shared.schedule.give_up(partition, &MapTooSmall);
@@ -106,7 +106,7 @@ struct RunControl<'a> {
 impl Pace for RunControl<'_> {
     fn spend(&self, bytes: u64) -> bool {
         let most = self.shared.settings().bytes_per_second_max;
-        let now = self.shared.clock.monotonic();
+        let now = self.shared.clock.monotonic_time();
         let mut rest = self.shared.throttle.lock().spend(bytes, most, now);
         loop {
             if (self.is_stopped)() || self.turn.is_over() {

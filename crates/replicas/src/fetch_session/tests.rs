@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::cache::{EVICTION_MS, PARTITIONS_MAX, SessionCounts};
@@ -128,7 +129,11 @@ fn partitions_are_included_again_after_an_error() {
 }
 
 fn from_follower(leader_epoch: i32) -> PartitionRequest {
-    PartitionRequest { log_start_offset: 0, current_leader_epoch: Some(leader_epoch), ..at(10) }
+    PartitionRequest {
+        log_start_offset: 0,
+        current_leader_epoch: Some(LeaderEpoch(leader_epoch)),
+        ..at(10)
+    }
 }
 
 #[test]

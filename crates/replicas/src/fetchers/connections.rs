@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connection::{Connection, ConnectionOptions, Error, Network, Security};
+use ottla_ids::NodeId;
 use parking_lot::Mutex;
 
 use crate::cluster::Cluster;
@@ -28,7 +29,7 @@ pub struct BrokerConnections {
     listener: BrokerListener,
     network: Arc<dyn Network>,
     /// Shared connections by broker and purpose, each with the address that it connects to.
-    shared: Mutex<HashMap<(i32, &'static str), (String, Connection)>>,
+    shared: Mutex<HashMap<(NodeId, &'static str), (String, Connection)>>,
 }
 
 /// The reason why a broker can't be reached.
@@ -36,7 +37,7 @@ pub struct BrokerConnections {
 #[non_exhaustive]
 pub enum ConnectionFailure {
     #[error("the metadata has no address for broker {broker} on listener {listener}")]
-    NoAddress { broker: i32, listener: String },
+    NoAddress { broker: NodeId, listener: String },
     #[error(transparent)]
     Connection(#[from] Error),
 }
@@ -62,7 +63,7 @@ impl BrokerConnections {
     /// Fails if the broker has no address or is unreachable.
     pub async fn open(
         &self,
-        broker: i32,
+        broker: NodeId,
         client_id: &str,
     ) -> Result<Connection, ConnectionFailure> {
         self.open_to(&self.address_of(broker)?, client_id).await
@@ -72,7 +73,7 @@ impl BrokerConnections {
     ///
     /// # Errors
     /// The same as for [`BrokerConnections::open`].
-    pub async fn shared(&self, broker: i32) -> Result<Connection, ConnectionFailure> {
+    pub async fn shared(&self, broker: NodeId) -> Result<Connection, ConnectionFailure> {
         self.shared_for(broker, "").await
     }
 
@@ -83,7 +84,7 @@ impl BrokerConnections {
     /// The same as for [`BrokerConnections::open`].
     pub async fn shared_for(
         &self,
-        broker: i32,
+        broker: NodeId,
         purpose: &'static str,
     ) -> Result<Connection, ConnectionFailure> {
         let address = self.address_of(broker)?;
@@ -115,7 +116,7 @@ impl BrokerConnections {
         Ok(Connection::open(self.network.as_ref(), address, &options).await?)
     }
 
-    fn address_of(&self, broker: i32) -> Result<String, ConnectionFailure> {
+    fn address_of(&self, broker: NodeId) -> Result<String, ConnectionFailure> {
         let image = self.cluster.image();
         let endpoint =
             image.broker(broker).and_then(|known| known.endpoint(&self.listener.name)).ok_or_else(

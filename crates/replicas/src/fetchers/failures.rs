@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use ottla_log::TopicPartition;
+use ottla_ids::NodeId;
 use ottla_supervision::Job;
+use ottla_wire::{TopicIdPartition, TopicPartition};
 
-use crate::cluster::PartitionId;
 use crate::partition::Partition;
 
 /// The failing partitions of one fetcher. Fetches that succeed do not take the monitor's lock.
 pub(super) struct Failures {
     job: Job,
-    failing: BTreeMap<PartitionId, TopicPartition>,
+    failing: BTreeMap<TopicIdPartition, TopicPartition>,
 }
 
 impl Failures {
@@ -20,14 +20,14 @@ impl Failures {
         Self { job, failing: BTreeMap::new() }
     }
 
-    pub(super) fn failed(&mut self, partition: &Partition, leader: i32, error: &dyn Display) {
-        let id = (partition.topic_id(), partition.index());
+    pub(super) fn failed(&mut self, partition: &Partition, leader: NodeId, error: &dyn Display) {
+        let id = partition.key();
         let name = self.failing.entry(id).or_insert_with(|| partition.name());
         self.job.failed(name, format_args!("fetch from broker {leader}: {error}"));
     }
 
     /// Clears the failures of the partitions for which `is_over` returns true.
-    pub(super) fn withdraw(&mut self, is_over: impl Fn(&PartitionId) -> bool) {
+    pub(super) fn withdraw(&mut self, is_over: impl Fn(&TopicIdPartition) -> bool) {
         for (_, name) in self.failing.extract_if(.., |id, _| is_over(id)) {
             self.job.succeeded(name);
         }
@@ -49,10 +49,10 @@ mod tests {
         let monitor = fixture.partitions().jobs();
         let mut failures = Failures::new(monitor.job(&FETCH));
         for index in [0, 1] {
-            failures.failed(&fixture.partition("t", index), 2, &"CORRUPT_MESSAGE");
+            failures.failed(&fixture.partition("t", index), NodeId(2), &"CORRUPT_MESSAGE");
         }
         fixture.clock.advance(JobKind::GRACE);
-        failures.withdraw(|(_, index)| *index == 0);
+        failures.withdraw(|id| id.partition == 0);
         let failing = monitor.failing();
         assert_eq!(failing[0].subjects, ["t-1"]);
         assert_eq!(failing[0].last_error, "fetch from broker 2: CORRUPT_MESSAGE");

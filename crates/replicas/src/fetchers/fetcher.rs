@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_connection::Connection;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::EpochEnd;
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::fetch_request::{
     FetchPartition, FetchTopic, ForgottenTopic, ReplicaState,
 };
 use ottla_wire::messages::fetch_response::PartitionData;
 use ottla_wire::messages::{FetchRequest, FetchResponse};
+use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
 
 use super::connections::ConnectionFailure;
@@ -21,7 +22,6 @@ use super::from_store::StartFromStore;
 use super::manager::Shared;
 use super::questions::LeaderEndpoint;
 use super::session::{FetchSession, RequestedPartition, SessionRequest};
-use crate::cluster::PartitionId;
 use crate::jobs::FETCH;
 use crate::partition::{FetchedRecords, FollowFailure, FollowPosition, timestamp};
 
@@ -33,7 +33,7 @@ const REPLICA_STATE_FROM: i16 = 15;
 
 /// A fetcher for one leader.
 pub(super) struct Fetcher {
-    leader: i32,
+    leader: NodeId,
     client_id: String,
     followed: Arc<Followed>,
     shared: Arc<Shared>,
@@ -43,11 +43,11 @@ pub(super) struct Fetcher {
     failures: Failures,
 }
 
-type Requested = BTreeMap<PartitionId, (FollowedPartition, FollowPosition)>;
+type Requested = BTreeMap<TopicIdPartition, (FollowedPartition, FollowPosition)>;
 
 impl Fetcher {
     pub(super) fn new(
-        leader: i32,
+        leader: NodeId,
         number: usize,
         followed: Arc<Followed>,
         shared: Arc<Shared>,
@@ -119,9 +119,9 @@ impl Fetcher {
         let was_failing = self.is_failing;
         self.is_failing = true;
         if was_failing {
-            tracing::debug!(leader, %error, "still cannot fetch from the leader");
+            tracing::debug!(leader = leader.0, %error, "still cannot fetch from the leader");
         } else {
-            tracing::warn!(leader, %error, "cannot fetch from the leader of partitions, will retry");
+            tracing::warn!(leader = leader.0, %error, "cannot fetch from the leader of partitions, will retry");
         }
     }
 
@@ -142,10 +142,11 @@ impl Fetcher {
         let level = self.shared.cluster.image().metadata_version().unwrap_or_default();
         let version = connection
             .newest_version::<FetchRequest>(&(FETCH_VERSION_MIN..=level.fetch_version()))?;
-        let requested = |(id, (followed, position)): (&PartitionId, &(FollowedPartition, _))| {
-            let leader_epoch = followed.leader_epoch;
-            (*id, RequestedPartition { leader_epoch, position: *position })
-        };
+        let requested =
+            |(id, (followed, position)): (&TopicIdPartition, &(FollowedPartition, _))| {
+                let leader_epoch = followed.leader_epoch;
+                (*id, RequestedPartition { leader_epoch, position: *position })
+            };
         let part = self.session.request(partitions.iter().map(requested).collect());
         let request = self.request(part, version);
         Ok(connection.call(&request, version, self.shared.config.request_timeout).await?)
@@ -154,12 +155,16 @@ impl Fetcher {
     fn request(&self, part: SessionRequest, version: i16) -> FetchRequest {
         let config = &self.shared.config;
         let mut topics: Vec<FetchTopic> = Vec::new();
-        for ((topic_id, partition), RequestedPartition { leader_epoch, position }) in part.named {
+        for (
+            TopicIdPartition { topic_id, partition },
+            RequestedPartition { leader_epoch, position },
+        ) in part.named
+        {
             let partition = FetchPartition {
                 partition,
-                current_leader_epoch: leader_epoch,
+                current_leader_epoch: leader_epoch.0,
                 fetch_offset: position.fetch_offset,
-                last_fetched_epoch: position.last_fetched_epoch,
+                last_fetched_epoch: position.last_fetched_epoch.0,
                 log_start_offset: position.log_start_offset,
                 partition_max_bytes: config.partition_bytes_max,
                 ..FetchPartition::default()
@@ -174,7 +179,7 @@ impl Fetcher {
             }
         }
         let mut forgotten: Vec<ForgottenTopic> = Vec::new();
-        for (topic_id, partition) in part.forgotten {
+        for TopicIdPartition { topic_id, partition } in part.forgotten {
             match forgotten.last_mut().filter(|topic| topic.topic_id == topic_id) {
                 Some(topic) => topic.partitions.push(partition),
                 None => forgotten.push(ForgottenTopic {
@@ -197,10 +202,13 @@ impl Fetcher {
             ..FetchRequest::default()
         };
         if version >= REPLICA_STATE_FROM {
-            request.replica_state =
-                ReplicaState { replica_id, replica_epoch, ..ReplicaState::default() };
+            request.replica_state = ReplicaState {
+                replica_id: replica_id.0,
+                replica_epoch: replica_epoch.0,
+                ..ReplicaState::default()
+            };
         } else {
-            request.replica_id = replica_id;
+            request.replica_id = replica_id.0;
         }
         request
     }
@@ -208,20 +216,20 @@ impl Fetcher {
     async fn take_in(&mut self, partitions: &Requested, response: FetchResponse) {
         if response.error_code != ErrorCode::None.code() {
             let code = ErrorCode::from_code(response.error_code);
-            tracing::debug!(leader = self.leader, code = code.name(), "fetch session ended");
+            tracing::debug!(leader = self.leader.0, code = code.name(), "fetch session ended");
             self.all_failed(partitions, &code.name());
             self.session.failed();
             return;
         }
         self.session.answered(response.session_id);
         if std::mem::take(&mut self.is_failing) {
-            tracing::info!(leader = self.leader, "fetching from the leader again");
+            tracing::info!(leader = self.leader.0, "fetching from the leader again");
         }
         let mut appended = Vec::new();
         let mut failed = BTreeSet::new();
         for topic in response.responses {
             for data in topic.partitions {
-                let id = (topic.topic_id, data.partition_index);
+                let id = TopicIdPartition::new(topic.topic_id, data.partition_index);
                 let Some((followed, position)) = partitions.get(&id) else { continue };
                 match self.take_partition(id, followed, *position, data).await {
                     Ok(true) => appended.push(&followed.partition),
@@ -249,20 +257,20 @@ impl Fetcher {
     /// Returns the reason that the fetch must be retried after a backoff.
     async fn take_partition(
         &self,
-        id: PartitionId,
+        id: TopicIdPartition,
         followed: &FollowedPartition,
         position: FollowPosition,
         data: PartitionData,
     ) -> Result<bool, String> {
         let FollowedPartition { partition, leader_epoch, .. } = followed;
         let topic = partition.topic();
-        let index = id.1;
+        let index = id.partition;
         let now_ms = self.shared.clock.now_ms();
         let outcome = match ErrorCode::from_code(data.error_code) {
             ErrorCode::None if data.diverging_epoch.epoch >= 0 => {
                 let epoch = data.diverging_epoch.epoch;
                 let end_offset = data.diverging_epoch.end_offset;
-                let leader = EpochEnd { leader_epoch: epoch, end_offset };
+                let leader = EpochEnd { leader_epoch: LeaderEpoch(epoch), end_offset };
                 let truncated = partition.truncate_to_leader(*leader_epoch, leader, now_ms);
                 truncated.map(|removed| match removed {
                     0 => tracing::debug!(%topic, partition = index, epoch, end_offset, "the leader's log continues from the local log end offset in a different \

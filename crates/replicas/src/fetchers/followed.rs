@@ -4,18 +4,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
+use ottla_wire::TopicIdPartition;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::cluster::PartitionId;
 use crate::partition::{FollowPosition, Partition};
 
 /// A followed partition and the leader epoch in which it is followed.
 #[derive(Clone, Debug)]
 pub(super) struct FollowedPartition {
     pub partition: Arc<Partition>,
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// When to fetch next. Reset when the leader epoch changes.
     next: Next,
 }
@@ -33,21 +34,26 @@ enum Next {
 /// Partitions of one fetcher.
 #[derive(Debug, Default)]
 pub(super) struct Followed {
-    partitions: Mutex<BTreeMap<PartitionId, FollowedPartition>>,
+    partitions: Mutex<BTreeMap<TopicIdPartition, FollowedPartition>>,
     changed: Notify,
 }
 
 /// The partitions that are ready to be fetched, with their positions.
 #[derive(Debug, Default)]
 pub(super) struct Ready {
-    pub partitions: BTreeMap<PartitionId, (FollowedPartition, FollowPosition)>,
+    pub partitions: BTreeMap<TopicIdPartition, (FollowedPartition, FollowPosition)>,
     /// The earliest time at which another partition becomes ready.
     pub next_at: Option<Instant>,
 }
 
 impl Followed {
     /// Adds a partition or updates its leader epoch.
-    pub(super) fn set(&self, id: PartitionId, partition: &Arc<Partition>, leader_epoch: i32) {
+    pub(super) fn set(
+        &self,
+        id: TopicIdPartition,
+        partition: &Arc<Partition>,
+        leader_epoch: LeaderEpoch,
+    ) {
         let mut partitions = self.partitions.lock();
         let is_same = |known: &FollowedPartition| {
             known.leader_epoch == leader_epoch && Arc::ptr_eq(&known.partition, partition)
@@ -59,7 +65,7 @@ impl Followed {
         }
     }
 
-    pub(super) fn remove(&self, id: PartitionId) {
+    pub(super) fn remove(&self, id: TopicIdPartition) {
         if self.partitions.lock().remove(&id).is_some() {
             self.changed.notify_one();
         }
@@ -69,7 +75,7 @@ impl Followed {
         self.partitions.lock().values().cloned().collect()
     }
 
-    pub(super) fn contains(&self, id: &PartitionId) -> bool {
+    pub(super) fn contains(&self, id: &TopicIdPartition) -> bool {
         self.partitions.lock().contains_key(id)
     }
 
@@ -83,22 +89,22 @@ impl Followed {
     }
 
     /// Delays the next fetch of a partition until `at`.
-    pub(super) fn back_off(&self, id: PartitionId, leader_epoch: i32, at: Instant) {
+    pub(super) fn back_off(&self, id: TopicIdPartition, leader_epoch: LeaderEpoch, at: Instant) {
         self.set_next_fetch(id, leader_epoch, Next::At(at));
     }
 
     /// Resumes fetching at `at`, after another task has finished with the partition.
-    pub(super) fn resume(&self, id: PartitionId, leader_epoch: i32, at: Instant) {
+    pub(super) fn resume(&self, id: TopicIdPartition, leader_epoch: LeaderEpoch, at: Instant) {
         self.back_off(id, leader_epoch, at);
         self.changed.notify_one();
     }
 
     /// Pauses a partition until its leader epoch changes or it is resumed.
-    pub(super) fn wait_for_metadata(&self, id: PartitionId, leader_epoch: i32) {
+    pub(super) fn wait_for_metadata(&self, id: TopicIdPartition, leader_epoch: LeaderEpoch) {
         self.set_next_fetch(id, leader_epoch, Next::WithMetadata);
     }
 
-    fn set_next_fetch(&self, id: PartitionId, leader_epoch: i32, next: Next) {
+    fn set_next_fetch(&self, id: TopicIdPartition, leader_epoch: LeaderEpoch, next: Next) {
         let mut partitions = self.partitions.lock();
         if let Some(known) = partitions.get_mut(&id)
             && known.leader_epoch == leader_epoch

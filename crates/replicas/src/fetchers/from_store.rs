@@ -7,7 +7,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_tiered::{Error, LeaderStart, LockedLog};
+use ottla_time::ExponentialBackoff;
 use tokio::time::{Instant, sleep};
 
 use super::followed::{Followed, FollowedPartition};
@@ -25,7 +27,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 pub(super) struct StartFromStore {
     pub remote: Arc<RemoteLogManager>,
     pub shared: Arc<Shared>,
-    pub leader: i32,
+    pub leader: NodeId,
     pub followed: FollowedPartition,
     /// The log end offset at which the leader rejected the fetch.
     pub log_end: i64,
@@ -35,7 +37,7 @@ impl StartFromStore {
     /// Spawns the task and pauses fetching until the log has been rebuilt or no longer needs to be.
     pub fn spawn(self, fetcher: Arc<Followed>) {
         let FollowedPartition { partition, leader_epoch, .. } = &self.followed;
-        let id = (partition.topic_id(), partition.index());
+        let id = partition.key();
         let leader_epoch = *leader_epoch;
         fetcher.wait_for_metadata(id, leader_epoch);
         Arc::clone(&self.remote).spawn(async move {
@@ -53,7 +55,7 @@ impl StartFromStore {
 
     async fn run(&self) {
         let log = self.log();
-        let mut pause = PAUSE_MIN;
+        let mut backoff = ExponentialBackoff::new(PAUSE_MIN, PAUSE_MAX);
         let topic = log.partition.topic();
         let partition = log.partition.index();
         while log.with_log(|log| log.tiering().is_some()) == Some(true) {
@@ -65,12 +67,11 @@ impl StartFromStore {
             });
             let Some(failure) = failure else { return };
             log.report(&failure);
-            if pause == PAUSE_MIN {
+            if backoff.failures() == 0 {
                 let error = &failure as &dyn std::error::Error;
                 tracing::warn!(%topic, partition, error, "cannot initialize a follower from remote storage, will retry");
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            sleep(backoff.next_delay()).await;
         }
     }
 

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connection::Network;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::config::BrokerValues;
 use ottla_supervision::JobMonitor;
+use ottla_wire::TopicIdPartition;
 use ottla_world::Clock;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -15,7 +17,7 @@ use tokio::task::AbortHandle;
 use super::connections::{BrokerConnections, BrokerListener};
 use super::fetcher::Fetcher;
 use super::followed::{Followed, FollowedPartition};
-use crate::cluster::{Cluster, PartitionId};
+use crate::cluster::Cluster;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
 
@@ -70,7 +72,7 @@ pub(super) struct Shared {
 }
 
 /// A leader's broker ID and the index of a fetcher for that leader.
-type FetcherId = (i32, usize);
+type FetcherId = (NodeId, usize);
 
 /// The fetchers of a broker.
 pub(crate) struct ReplicaFetchers {
@@ -83,7 +85,7 @@ struct State {
     /// Number of fetchers for each leader.
     count: usize,
     fetchers: HashMap<FetcherId, (Arc<Followed>, AbortHandle)>,
-    by_partition: HashMap<PartitionId, FetcherId>,
+    by_partition: HashMap<TopicIdPartition, FetcherId>,
     /// True once the broker is shutting down. Logs created after that are not fetched.
     is_stopped: bool,
 }
@@ -143,9 +145,14 @@ impl ReplicaManager {
 impl ReplicaFetchers {
     /// Starts fetching a partition from its leader. Stops fetching if there is no leader or this
     /// broker is the leader.
-    pub(crate) fn follow(&self, partition: &Arc<Partition>, leader: i32, leader_epoch: i32) {
-        let id = (partition.topic_id(), partition.index());
-        let is_other = leader >= 0 && leader != self.shared.cluster.broker_id;
+    pub(crate) fn follow(
+        &self,
+        partition: &Arc<Partition>,
+        leader: NodeId,
+        leader_epoch: LeaderEpoch,
+    ) {
+        let id = partition.key();
+        let is_other = leader.is_valid() && leader != self.shared.cluster.broker_id;
         let mut state = self.state.lock();
         if state.is_stopped {
             return;
@@ -166,7 +173,7 @@ impl ReplicaFetchers {
 
     /// Stops fetching a partition.
     pub(crate) fn leave(&self, partition: &Partition) {
-        self.state.lock().forget((partition.topic_id(), partition.index()));
+        self.state.lock().forget(partition.key());
     }
 
     /// Redistributes the partitions across `count` fetchers per leader.
@@ -193,7 +200,8 @@ impl ReplicaFetchers {
         }
     }
 
-    fn start(&self, (leader, number): FetcherId) -> (Arc<Followed>, AbortHandle) {
+    fn start(&self, id: FetcherId) -> (Arc<Followed>, AbortHandle) {
+        let (leader, number) = id;
         let followed = Arc::<Followed>::default();
         let fetcher = Fetcher::new(leader, number, Arc::clone(&followed), Arc::clone(&self.shared));
         let task = self.runtime.spawn(fetcher.run());
@@ -202,14 +210,14 @@ impl ReplicaFetchers {
 }
 
 /// Returns the index of the fetcher that handles a partition.
-fn number_of((topic, index): PartitionId, count: usize) -> usize {
-    let bytes = topic.as_bytes().iter();
+fn number_of(id: TopicIdPartition, count: usize) -> usize {
+    let bytes = id.topic_id.as_bytes().iter();
     let topic = bytes.fold(0usize, |hash, byte| hash.wrapping_mul(31).wrapping_add((*byte).into()));
-    topic.wrapping_add(usize::try_from(index).unwrap_or(0)) % count
+    topic.wrapping_add(usize::try_from(id.partition).unwrap_or(0)) % count
 }
 
 impl State {
-    fn forget(&mut self, id: PartitionId) {
+    fn forget(&mut self, id: TopicIdPartition) {
         let fetcher = self.by_partition.remove(&id).and_then(|id| self.fetchers.get(&id));
         if let Some((followed, _)) = fetcher {
             followed.remove(id);

@@ -1,6 +1,7 @@
 //! The ListOffsets and OffsetForLeaderEpoch requests that a follower sends to its leader.
 
 use ottla_connection::{Connection, Error};
+use ottla_ids::LeaderEpoch;
 use ottla_log::EpochEnd;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -29,7 +30,7 @@ impl LeaderEndpoint<'_> {
             .map_err(text)?;
         let partition = ListOffsetsPartition {
             partition_index: followed.partition.index(),
-            current_leader_epoch: followed.leader_epoch,
+            current_leader_epoch: followed.leader_epoch.0,
             timestamp,
             ..ListOffsetsPartition::default()
         };
@@ -39,7 +40,7 @@ impl LeaderEndpoint<'_> {
             ..ListOffsetsTopic::default()
         };
         let request = ListOffsetsRequest {
-            replica_id: shared.cluster.broker_id,
+            replica_id: shared.cluster.broker_id.0,
             topics: vec![topic],
             ..ListOffsetsRequest::default()
         };
@@ -50,14 +51,14 @@ impl LeaderEndpoint<'_> {
     }
 
     /// Requests the end of a leader epoch. Returns `None` if the leader does not know the epoch.
-    pub async fn epoch_end(&self, leader_epoch: i32) -> Result<Option<EpochEnd>, String> {
+    pub async fn epoch_end(&self, leader_epoch: LeaderEpoch) -> Result<Option<EpochEnd>, String> {
         let Self { shared, connection, followed } = self;
         let version =
             connection.newest_version::<OffsetForLeaderEpochRequest>(&(3..=4)).map_err(text)?;
         let partition = OffsetForLeaderPartition {
             partition: followed.partition.index(),
-            current_leader_epoch: followed.leader_epoch,
-            leader_epoch,
+            current_leader_epoch: followed.leader_epoch.0,
+            leader_epoch: leader_epoch.0,
             ..OffsetForLeaderPartition::default()
         };
         let topic = OffsetForLeaderTopic {
@@ -66,7 +67,7 @@ impl LeaderEndpoint<'_> {
             ..OffsetForLeaderTopic::default()
         };
         let request = OffsetForLeaderEpochRequest {
-            replica_id: shared.cluster.broker_id,
+            replica_id: shared.cluster.broker_id.0,
             topics: vec![topic],
             ..OffsetForLeaderEpochRequest::default()
         };
@@ -74,7 +75,10 @@ impl LeaderEndpoint<'_> {
         let response = connection.call(&request, version, timeout).await.map_err(text)?;
         let found = response.topics.first().and_then(|topic| topic.partitions.first());
         answer(found.map(|found| {
-            let end = EpochEnd { leader_epoch: found.leader_epoch, end_offset: found.end_offset };
+            let end = EpochEnd {
+                leader_epoch: LeaderEpoch(found.leader_epoch),
+                end_offset: found.end_offset,
+            };
             (found.error_code, (end.end_offset >= 0).then_some(end))
         }))
     }

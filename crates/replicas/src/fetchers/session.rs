@@ -5,14 +5,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::PartitionId;
+use ottla_ids::LeaderEpoch;
+use ottla_wire::TopicIdPartition;
+
 use crate::fetch_session::{INITIAL_EPOCH, NO_SESSION, next_epoch};
 use crate::partition::FollowPosition;
 
 /// A partition's fetch parameters in a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RequestedPartition {
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     pub position: FollowPosition,
 }
 
@@ -21,9 +23,9 @@ pub(super) struct RequestedPartition {
 pub(super) struct SessionRequest {
     pub id: i32,
     pub epoch: i32,
-    pub named: Vec<(PartitionId, RequestedPartition)>,
+    pub named: Vec<(TopicIdPartition, RequestedPartition)>,
     /// Partitions to remove from the session.
-    pub forgotten: Vec<PartitionId>,
+    pub forgotten: Vec<TopicIdPartition>,
 }
 
 /// The state of a fetch session with a leader, which may not be established yet.
@@ -32,17 +34,17 @@ pub(super) struct FetchSession {
     id: i32,
     epoch: i32,
     /// The partitions as they are cached by the leader.
-    sent: BTreeMap<PartitionId, RequestedPartition>,
+    sent: BTreeMap<TopicIdPartition, RequestedPartition>,
 }
 
 impl FetchSession {
     /// Builds the next request for the given partitions.
     pub(super) fn request(
         &mut self,
-        wanted: BTreeMap<PartitionId, RequestedPartition>,
+        wanted: BTreeMap<TopicIdPartition, RequestedPartition>,
     ) -> SessionRequest {
         let is_new = self.epoch == INITIAL_EPOCH;
-        let has_changed = |(id, partition): &(&PartitionId, &RequestedPartition)| {
+        let has_changed = |(id, partition): &(&TopicIdPartition, &RequestedPartition)| {
             is_new || self.sent.get(*id) != Some(*partition)
         };
         let named = wanted.iter().filter(has_changed).map(|(id, partition)| (*id, *partition));
@@ -80,17 +82,23 @@ mod tests {
 
     use super::*;
 
-    fn partitions(ends: &[(i32, i64)]) -> BTreeMap<PartitionId, RequestedPartition> {
+    fn partitions(ends: &[(i32, i64)]) -> BTreeMap<TopicIdPartition, RequestedPartition> {
         let partition = |fetch_offset| RequestedPartition {
-            leader_epoch: 1,
-            position: FollowPosition { fetch_offset, log_start_offset: 0, last_fetched_epoch: 1 },
+            leader_epoch: LeaderEpoch(1),
+            position: FollowPosition {
+                fetch_offset,
+                log_start_offset: 0,
+                last_fetched_epoch: LeaderEpoch(1),
+            },
         };
-        ends.iter().map(|(index, end)| ((Uuid::ONE, *index), partition(*end))).collect()
+        ends.iter()
+            .map(|(index, end)| (TopicIdPartition::new(Uuid::ONE, *index), partition(*end)))
+            .collect()
     }
 
     fn names(request: &SessionRequest) -> (Vec<i32>, Vec<i32>) {
-        let forgotten = request.forgotten.iter().map(|(_, index)| *index);
-        (request.named.iter().map(|((_, index), _)| *index).collect(), forgotten.collect())
+        let forgotten = request.forgotten.iter().map(|id| id.partition);
+        (request.named.iter().map(|(id, _)| id.partition).collect(), forgotten.collect())
     }
 
     #[test]

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{
     AppendError, AppendOrigin, Appended, Committed, Durability, LeaderAppend, Log, Offsets,
     RecordError, Refusal, Verification, VerificationGuard, Verifying,
@@ -93,7 +94,7 @@ impl Partition {
     /// leader again.
     pub fn append_in_epoch(
         self: &Arc<Self>,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         records: Bytes,
         append: Append,
     ) -> Result<Appended, AppendFailure> {
@@ -102,7 +103,7 @@ impl Partition {
 
     fn append_in(
         self: &Arc<Self>,
-        leader_epoch: Option<i32>,
+        leader_epoch: Option<LeaderEpoch>,
         records: Bytes,
         append: Append,
     ) -> Result<Appended, AppendFailure> {
@@ -250,7 +251,7 @@ impl Partition {
     ///
     /// # Errors
     /// Returns `NOT_LEADER_OR_FOLLOWER` or `KAFKA_STORAGE_ERROR`.
-    pub fn offsets_led_since(&self, leader_epoch: i32) -> Result<Offsets, ErrorCode> {
+    pub fn offsets_led_since(&self, leader_epoch: LeaderEpoch) -> Result<Offsets, ErrorCode> {
         let state = self.state.lock();
         let offsets = state.log()?.offsets();
         if state.leadership.has_led_since(leader_epoch) {
@@ -336,7 +337,7 @@ impl State {
 
     fn is_durable(
         &mut self,
-        broker_id: i32,
+        broker_id: NodeId,
         offset: i64,
         required_acks: i16,
     ) -> Result<bool, ErrorCode> {

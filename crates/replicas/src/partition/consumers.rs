@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::Offsets;
 use ottla_wire::ErrorCode;
 
@@ -10,7 +11,7 @@ use super::Partition;
 /// An in-sync follower that has the records that a consumer requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadableFollower {
-    pub broker: i32,
+    pub broker: NodeId,
     pub log_end: i64,
     /// Time since the follower was last caught up.
     pub lag: Duration,
@@ -26,7 +27,7 @@ impl Partition {
     pub fn readable_followers(
         &self,
         offset: i64,
-        current_leader_epoch: Option<i32>,
+        current_leader_epoch: Option<LeaderEpoch>,
     ) -> Result<(Offsets, Vec<ReadableFollower>), ErrorCode> {
         let state = self.state.lock();
         let log = state.readable_log(current_leader_epoch, false, self.identity.broker_id)?;

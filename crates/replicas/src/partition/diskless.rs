@@ -19,6 +19,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_diskless::{Error, Journaled, LeaderLog, LockedLog};
+use ottla_ids::LeaderEpoch;
 use ottla_log::Log;
 use ottla_supervision::panics::CriticalGuard;
 use tokio::sync::Notify;
@@ -28,7 +29,7 @@ use super::leadership::Role;
 use super::settings::SnapshotSettings;
 use super::state::State;
 use super::stored::{Journaling, StoreDuty};
-use crate::log_store::Uploads;
+use crate::object_storage::Uploads;
 use crate::waiters::{Until, Waiter};
 
 /// How long after the start of a failover produce requests wait instead of being rejected. Most
@@ -68,7 +69,7 @@ impl Partition {
         let Role::TakingOver(begun) = self.state.lock().leadership.role else {
             return Duration::ZERO;
         };
-        (begun + FAILOVER_WAIT_MAX).saturating_sub(self.cluster.now())
+        (begun + FAILOVER_WAIT_MAX).duration_since(self.cluster.now())
     }
 
     /// Like [`Partition::with_log`], but also returns `None` during a failover. Used for work that
@@ -150,13 +151,13 @@ impl State {
 #[derive(Debug)]
 pub(crate) struct LedLog {
     pub partition: Arc<Partition>,
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     /// Notified when the journal needs a snapshot.
     pub snapshot_wanted: Notify,
 }
 
 impl LedLog {
-    pub fn in_epoch(partition: &Arc<Partition>, leader_epoch: i32) -> Self {
+    pub fn in_epoch(partition: &Arc<Partition>, leader_epoch: LeaderEpoch) -> Self {
         Self { partition: Arc::clone(partition), leader_epoch, snapshot_wanted: Notify::new() }
     }
 
@@ -281,7 +282,7 @@ impl LeaderLog for LedLog {
         partition.note_role(&state);
         drop(state);
         tracing::warn!(
-            topic = %partition.topic(), partition = partition.index(), leader_epoch = self.leader_epoch,
+            topic = %partition.topic(), partition = partition.index(), leader_epoch = self.leader_epoch.0,
             "a newer leader has fenced a diskless partition in object storage: this broker no \
              longer serves it; hint: if the metadata does not show a new leader soon, check \
              the connection to the controller and that no other cluster uses the bucket; after \

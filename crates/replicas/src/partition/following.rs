@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_log::{AppendError, Durability, EpochEnd, Log};
 
 use super::Partition;
@@ -26,7 +27,7 @@ pub(crate) struct FollowPosition {
     /// cannot reappear.
     pub log_start_offset: i64,
     /// Epoch of the last record; −1 in an empty log.
-    pub last_fetched_epoch: i32,
+    pub last_fetched_epoch: LeaderEpoch,
 }
 
 /// The part of a fetch response that concerns one partition.
@@ -55,7 +56,7 @@ impl Partition {
     /// Returns the next fetch position in `leader_epoch`. Requests a checkpoint if the log start
     /// offset needs one, because the leader waits for that offset before completing DeleteRecords
     /// or adding this replica to the ISR.
-    pub(crate) fn follow_position(&self, leader_epoch: i32) -> Option<FollowPosition> {
+    pub(crate) fn follow_position(&self, leader_epoch: LeaderEpoch) -> Option<FollowPosition> {
         let mut state = self.state.lock();
         let checkpointed_start = state.checkpointed_start;
         let log = Self::follower_log(&mut state, leader_epoch)?;
@@ -68,7 +69,7 @@ impl Partition {
         let position = FollowPosition {
             fetch_offset: log.log_end_offset(),
             log_start_offset: durable_start,
-            last_fetched_epoch: log.latest_epoch().unwrap_or(-1),
+            last_fetched_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
         };
         // After a truncation below the checkpointed offset, a recovery would discard the records before that offset.
         let is_outdated = durable_start < log_start || log_start < checkpointed_start;
@@ -102,7 +103,7 @@ impl Partition {
     /// log end offset, which means that the log changed during the fetch.
     pub(crate) fn append_fetched(
         self: &Arc<Self>,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         fetched: FetchedRecords,
         now_ms: i64,
     ) -> Result<(), FollowFailure> {
@@ -152,7 +153,7 @@ impl Partition {
     /// before it.
     pub(crate) fn truncate_to_leader(
         &self,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         leader: EpochEnd,
         now_ms: i64,
     ) -> Result<i64, FollowFailure> {
@@ -182,7 +183,7 @@ impl Partition {
     /// Handles an out-of-range fetch by moving the log end offset into the leader's offset range.
     pub(crate) fn fit_to_leader(
         &self,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         leader_start: i64,
         leader_end: i64,
         now_ms: i64,
@@ -221,7 +222,7 @@ impl Partition {
 
     fn following<Output>(
         &self,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         work: impl FnOnce(&mut State) -> Result<Output, Failure>,
     ) -> Result<Output, FollowFailure> {
         let mut state = self.state.lock();
@@ -232,7 +233,7 @@ impl Partition {
             Failure::Fault(error) => {
                 let topic = self.topic();
                 let partition = self.index();
-                tracing::debug!(%topic, partition, leader_epoch, %error, "cannot follow the leader");
+                tracing::debug!(%topic, partition, leader_epoch = leader_epoch.0, %error, "cannot follow the leader");
                 self.failed(&error);
                 FollowFailure::Storage
             }
@@ -269,6 +270,7 @@ impl From<AppendError> for Failure {
 
 #[cfg(test)]
 mod tests {
+    use ottla_ids::NodeId;
     use ottla_log::Isolation;
     use ottla_metadata::config::BrokerValues;
     use ottla_wire::ErrorCode;
@@ -301,7 +303,9 @@ mod tests {
             partition.append(batch(&[value]), append(1)).expect("leads");
         }
         fixture.lead_elsewhere(id, 2);
-        partition.append_fetched(1, fetched(2, replicated(1, 2), 1), START_MS).expect("follows");
+        partition
+            .append_fetched(LeaderEpoch(1), fetched(2, replicated(1, 2), 1), START_MS)
+            .expect("follows");
         partition
     }
 
@@ -309,14 +313,20 @@ mod tests {
     async fn records_above_the_high_watermark_are_kept() {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
-        let position =
-            FollowPosition { fetch_offset: 3, log_start_offset: 0, last_fetched_epoch: 1 };
-        assert_eq!(partition.follow_position(1), Some(position));
+        let position = FollowPosition {
+            fetch_offset: 3,
+            log_start_offset: 0,
+            last_fetched_epoch: LeaderEpoch(1),
+        };
+        assert_eq!(partition.follow_position(LeaderEpoch(1)), Some(position));
         assert_eq!(partition.readable_end(Isolation::HighWatermark), Ok(1), "the leader's");
-        partition.append_fetched(1, fetched(3, Bytes::new(), 9), START_MS).expect("follows");
+        partition
+            .append_fetched(LeaderEpoch(1), fetched(3, Bytes::new(), 9), START_MS)
+            .expect("follows");
         assert_eq!(partition.readable_end(Isolation::HighWatermark), Ok(3), "its own end");
-        assert_eq!(partition.follow_position(0), None);
-        let late = partition.append_fetched(0, fetched(3, replicated(0, 3), 1), START_MS);
+        assert_eq!(partition.follow_position(LeaderEpoch(0)), None);
+        let late =
+            partition.append_fetched(LeaderEpoch(0), fetched(3, replicated(0, 3), 1), START_MS);
         assert_eq!(late, Err(FollowFailure::Over), "from the leader before");
         partition
             .append(batch(&["3"]), append(1))
@@ -330,10 +340,12 @@ mod tests {
         fixture.lead_elsewhere(id, 2);
         fixture.apply([config("a", "follower.replication.throttled.replicas", Some("*"))]);
         let rate = ("follower.replication.throttled.rate".to_owned(), "1".to_owned());
-        let values = BrokerValues::new(Arc::new([rate].into()), BROKER, &fixture.image);
+        let values = BrokerValues::new(Arc::new([rate].into()), NodeId(BROKER), &fixture.image);
         fixture.partitions().configure(&values);
         let partition = fixture.partition("a", 0);
-        partition.append_fetched(1, fetched(0, replicated(1, 0), 0), START_MS).expect("follows");
+        partition
+            .append_fetched(LeaderEpoch(1), fetched(0, replicated(1, 0), 0), START_MS)
+            .expect("follows");
         assert_eq!(partition.wait_to_follow(), Some(THROTTLED_MAX));
     }
 
@@ -343,9 +355,9 @@ mod tests {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         let raised = FetchedRecords { log_start_offset: 2, ..fetched(3, Bytes::new(), 3) };
-        partition.append_fetched(1, raised, START_MS).expect("follows");
+        partition.append_fetched(LeaderEpoch(1), raised, START_MS).expect("follows");
         assert_eq!(partition.log_offsets().expect("open").log_start, 2);
-        let told = || partition.follow_position(1).expect("follows").log_start_offset;
+        let told = || partition.follow_position(LeaderEpoch(1)).expect("follows").log_start_offset;
         assert_eq!(told(), 0);
         fixture.partitions().log_start_raised().await;
         assert!(fixture.partitions().checkpoint_log_starts().is_empty());
@@ -364,13 +376,14 @@ mod tests {
     async fn log_start_inside_the_first_fetched_batch_requests_one_checkpoint() {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
-        partition.fit_to_leader(1, 11, 13, START_MS).expect("follows");
+        partition.fit_to_leader(LeaderEpoch(1), 11, 13, START_MS).expect("follows");
         let options =
             BatchOptions { base_offset: 10, partition_leader_epoch: 1, ..BatchOptions::default() };
         let around = fetched(11, batch_with(options, &["10", "11", "12"]), 13);
         let around = FetchedRecords { log_start_offset: 11, ..around };
-        partition.append_fetched(1, around, START_MS).expect("follows");
-        let reported = || partition.follow_position(1).expect("follows").log_start_offset;
+        partition.append_fetched(LeaderEpoch(1), around, START_MS).expect("follows");
+        let reported =
+            || partition.follow_position(LeaderEpoch(1)).expect("follows").log_start_offset;
         assert_eq!(reported(), 0);
         assert!(is_checkpoint_requested(&fixture).await);
         assert_eq!(reported(), 0);
@@ -384,11 +397,11 @@ mod tests {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         let raised = FetchedRecords { log_start_offset: 2, ..fetched(3, Bytes::new(), 3) };
-        partition.append_fetched(1, raised, START_MS).expect("follows");
+        partition.append_fetched(LeaderEpoch(1), raised, START_MS).expect("follows");
         fixture.partitions().checkpoint_log_starts();
         is_checkpoint_requested(&fixture).await;
-        partition.fit_to_leader(1, 0, 0, START_MS).expect("follows");
-        assert_eq!(partition.follow_position(1).expect("follows").log_start_offset, 0);
+        partition.fit_to_leader(LeaderEpoch(1), 0, 0, START_MS).expect("follows");
+        assert_eq!(partition.follow_position(LeaderEpoch(1)).expect("follows").log_start_offset, 0);
         assert!(is_checkpoint_requested(&fixture).await);
     }
 
@@ -397,7 +410,7 @@ mod tests {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         let late = fetched(2, replicated(1, 3), 1);
-        partition.append_fetched(1, late, START_MS).expect("follows");
+        partition.append_fetched(LeaderEpoch(1), late, START_MS).expect("follows");
         assert_eq!(partition.log_offsets().expect("open").log_end, 3);
     }
 
@@ -410,19 +423,24 @@ mod tests {
         let appended = partition.append(batch(&["lost"]), append(-1)).expect("leads");
         assert_eq!(partition.is_acknowledged(&appended, -1), Ok(false));
         fixture.lead_elsewhere(id, 2);
-        let empty = EpochEnd { leader_epoch: 0, end_offset: 0 };
-        partition.truncate_to_leader(1, empty, START_MS).expect("follows");
-        partition.append_fetched(1, fetched(0, replicated(1, 0), 1), START_MS).expect("follows");
+        let empty = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 0 };
+        partition.truncate_to_leader(LeaderEpoch(1), empty, START_MS).expect("follows");
+        partition
+            .append_fetched(LeaderEpoch(1), fetched(0, replicated(1, 0), 1), START_MS)
+            .expect("follows");
         fixture.lead_elsewhere(id, BROKER);
         assert_eq!(partition.is_durable(1, 1), Ok(true), "there is a committed record");
         let refused = Err(ErrorCode::NotLeaderOrFollower);
         assert_eq!(partition.is_acknowledged(&appended, -1), refused);
-        assert_eq!(partition.offsets_led_since(0).map(drop), Err(ErrorCode::NotLeaderOrFollower));
+        assert_eq!(
+            partition.offsets_led_since(LeaderEpoch(0)).map(drop),
+            Err(ErrorCode::NotLeaderOrFollower)
+        );
         // Re-electing the same leader does not affect pending appends.
         let appended = partition.append(batch(&["kept"]), append(1)).expect("leads");
         fixture.lead_elsewhere(id, BROKER);
         assert_eq!(partition.is_acknowledged(&appended, 1), Ok(true));
-        assert!(partition.offsets_led_since(2).is_ok());
+        assert!(partition.offsets_led_since(LeaderEpoch(2)).is_ok());
     }
 
     #[tokio::test]
@@ -431,9 +449,13 @@ mod tests {
         let partition = follower(&mut fixture);
         let end = || partition.log_offsets().expect("open").log_end;
         let diverging = |leader_epoch, end_offset| EpochEnd { leader_epoch, end_offset };
-        partition.truncate_to_leader(1, diverging(1, 9), START_MS).expect("follows");
+        partition
+            .truncate_to_leader(LeaderEpoch(1), diverging(LeaderEpoch(1), 9), START_MS)
+            .expect("follows");
         assert_eq!(end(), 3, "the leader has more of the epoch");
-        partition.truncate_to_leader(1, diverging(0, 1), START_MS).expect("follows");
+        partition
+            .truncate_to_leader(LeaderEpoch(1), diverging(LeaderEpoch(0), 1), START_MS)
+            .expect("follows");
         assert_eq!(end(), 1, "the leader has less of the epoch");
     }
 
@@ -445,7 +467,7 @@ mod tests {
             BatchOptions { base_offset: 2, partition_leader_epoch: 1, ..BatchOptions::default() };
         let around = fetched(3, batch_with(options, &["2", "3", "4"]), 5);
         let around = FetchedRecords { log_start_offset: 3, ..around };
-        partition.append_fetched(1, around, START_MS).expect("follows");
+        partition.append_fetched(LeaderEpoch(1), around, START_MS).expect("follows");
         let offsets = partition.log_offsets().expect("open");
         assert_eq!((offsets.log_start, offsets.log_end), (3, 5));
     }
@@ -454,9 +476,9 @@ mod tests {
     async fn log_outside_of_the_leaders_begins_anew() {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
-        partition.fit_to_leader(1, 0, 2, START_MS).expect("follows");
+        partition.fit_to_leader(LeaderEpoch(1), 0, 2, START_MS).expect("follows");
         assert_eq!(partition.log_offsets().expect("open").log_end, 2);
-        partition.fit_to_leader(1, 50, 90, START_MS).expect("follows");
+        partition.fit_to_leader(LeaderEpoch(1), 50, 90, START_MS).expect("follows");
         let offsets = partition.log_offsets().expect("open");
         assert_eq!((offsets.log_start, offsets.log_end, offsets.high_watermark), (50, 50, 50));
     }

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::{
     AppendError, Error, Isolation, Log, LogDirectory, LogRead, ReadError, ReadOptions,
 };
@@ -282,7 +283,7 @@ impl Future {
         now_ms: i64,
     ) -> Result<Copied, CopyFailure> {
         // Accept batches from any leader epoch.
-        match self.log.append_as_follower(records, i32::MAX, now_ms) {
+        match self.log.append_as_follower(records, LeaderEpoch(i32::MAX), now_ms) {
             Ok(appended) => {
                 self.tried(|copy| copy.update_high_watermark(high_watermark))?;
                 Ok(Copied::Bytes(appended.bytes))

@@ -10,9 +10,11 @@
 //! what makes it an eligible leader replica.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_log::Log;
+use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 
 use super::Partition;
@@ -26,11 +28,11 @@ use crate::cluster::Cluster;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Assignment {
     /// The leader's broker ID, or -1 if there is no leader.
-    pub leader: i32,
-    pub leader_epoch: i32,
-    pub partition_epoch: i32,
-    pub replicas: Vec<i32>,
-    pub isr: Vec<i32>,
+    pub leader: NodeId,
+    pub leader_epoch: LeaderEpoch,
+    pub partition_epoch: PartitionEpoch,
+    pub replicas: Vec<NodeId>,
+    pub isr: Vec<NodeId>,
     /// True after an unclean election, or any election for a diskless partition, until the leader
     /// reports that it has recovered (KIP-704).
     pub is_recovering: bool,
@@ -42,7 +44,7 @@ pub(super) enum Role {
     Leader(Leading),
     /// Elected at this monotonic time, but not serving until the log has been recovered from object
     /// storage.
-    TakingOver(Duration),
+    TakingOver(MonotonicTime),
     /// The leader according to stale metadata. A newer leader has fenced this broker in object
     /// storage.
     Fenced,
@@ -56,7 +58,7 @@ pub(super) struct Leadership {
     pub(super) role: Role,
     /// The leader epoch in which this broker's current leadership began. Later epochs are
     /// re-elections of the same leader.
-    led_since: i32,
+    led_since: LeaderEpoch,
     /// The number of replicas that a reassignment is still adding.
     adding_count: usize,
 }
@@ -66,22 +68,26 @@ pub(super) struct Leadership {
 pub enum InSyncDecision {
     /// The current ISR.
     Current {
-        isr: Vec<i32>,
-        leader_epoch: i32,
-        partition_epoch: i32,
+        isr: Vec<NodeId>,
+        leader_epoch: LeaderEpoch,
+        partition_epoch: PartitionEpoch,
     },
     Refused(ErrorCode),
 }
 
 impl Default for Leadership {
     fn default() -> Self {
-        let assignment = Assignment { leader: -1, leader_epoch: -1, ..Assignment::default() };
-        Self { assignment, role: Role::Follower, led_since: -1, adding_count: 0 }
+        let assignment = Assignment {
+            leader: NodeId::NONE,
+            leader_epoch: LeaderEpoch::NONE,
+            ..Assignment::default()
+        };
+        Self { assignment, role: Role::Follower, led_since: LeaderEpoch::NONE, adding_count: 0 }
     }
 }
 
 impl Leadership {
-    pub(super) fn is_leader(&self, broker_id: i32) -> bool {
+    pub(super) fn is_leader(&self, broker_id: NodeId) -> bool {
         self.assignment.leader == broker_id
     }
 
@@ -92,30 +98,30 @@ impl Leadership {
     }
 
     /// Returns true if another broker is the leader.
-    pub(super) fn follows(&self, broker_id: i32) -> bool {
-        self.assignment.leader >= 0 && self.assignment.leader != broker_id
+    pub(super) fn follows(&self, broker_id: NodeId) -> bool {
+        self.assignment.leader.is_valid() && self.assignment.leader != broker_id
     }
 
-    pub(super) fn leader_epoch(&self) -> i32 {
+    pub(super) fn leader_epoch(&self) -> LeaderEpoch {
         self.assignment.leader_epoch
     }
 
     /// Returns true if this broker has been the leader continuously since `leader_epoch`.
     /// Otherwise, records from that epoch may have been truncated and replaced.
-    pub(super) fn has_led_since(&self, leader_epoch: i32) -> bool {
+    pub(super) fn has_led_since(&self, leader_epoch: LeaderEpoch) -> bool {
         matches!(self.role, Role::Leader(_)) && self.led_since <= leader_epoch
     }
 
     /// Returns true if `replica` is in the ISR.
-    pub(super) fn is_in_sync(&self, replica: i32) -> bool {
+    pub(super) fn is_in_sync(&self, replica: NodeId) -> bool {
         self.assignment.isr.contains(&replica)
     }
 
     /// Returns the in-sync followers and their log start offsets. Empty unless this broker is the
     /// leader.
-    pub(super) fn followers_in_sync(&self, now: Duration) -> Vec<(i64, ReadableFollower)> {
+    pub(super) fn followers_in_sync(&self, now: MonotonicTime) -> Vec<(i64, ReadableFollower)> {
         let Some(leading) = self.leading() else { return Vec::new() };
-        let view = |replica: &i32| {
+        let view = |replica: &NodeId| {
             let (log_start, log_end, lag) = leading.progress(*replica, now)?;
             Some((log_start, ReadableFollower { broker: *replica, log_end, lag }))
         };
@@ -134,12 +140,12 @@ impl Leadership {
         epoch_start.is_some_and(|start| start > high_watermark)
     }
 
-    pub(super) fn is_under_replicated(&self, broker_id: i32) -> bool {
+    pub(super) fn is_under_replicated(&self, broker_id: NodeId) -> bool {
         self.is_leader(broker_id) && self.assignment.isr.len() < self.assignment.replicas.len()
     }
 
     /// Compares the leader epoch of a request with the partition's.
-    pub(super) fn check_epoch(&self, current: Option<i32>) -> Result<(), ErrorCode> {
+    pub(super) fn check_epoch(&self, current: Option<LeaderEpoch>) -> Result<(), ErrorCode> {
         match current {
             Some(epoch) if epoch < self.leader_epoch() => Err(ErrorCode::FencedLeaderEpoch),
             Some(epoch) if epoch > self.leader_epoch() => Err(ErrorCode::UnknownLeaderEpoch),
@@ -183,25 +189,28 @@ impl State {
         self.isr_len() + usize::from(joining.is_some())
     }
 
-    pub(super) fn is_under_min_isr(&self, broker_id: i32) -> bool {
+    pub(super) fn is_under_min_isr(&self, broker_id: NodeId) -> bool {
         self.leadership.is_leader(broker_id) && self.isr_len() < self.min_isr()
     }
 
     /// Returns true if losing one more in-sync replica would make the partition reject producers.
-    pub(super) fn is_at_min_isr(&self, broker_id: i32) -> bool {
+    pub(super) fn is_at_min_isr(&self, broker_id: NodeId) -> bool {
         self.leadership.is_leader(broker_id)
             && self.leadership.is_replicated()
             && self.isr_len() == self.min_isr()
     }
 
-    pub(super) fn leader_log(&mut self, broker_id: i32) -> Result<&mut Log, ErrorCode> {
+    pub(super) fn leader_log(&mut self, broker_id: NodeId) -> Result<&mut Log, ErrorCode> {
         let is_leader = self.leadership.is_leader(broker_id) && !self.leadership.is_withheld();
         let log = self.log_mut()?;
         if is_leader { Ok(log) } else { Err(ErrorCode::NotLeaderOrFollower) }
     }
 
     /// Returns the leader's log even if its disk is full, because deleting records frees space.
-    pub(super) fn leader_log_to_delete(&mut self, broker_id: i32) -> Result<&mut Log, ErrorCode> {
+    pub(super) fn leader_log_to_delete(
+        &mut self,
+        broker_id: NodeId,
+    ) -> Result<&mut Log, ErrorCode> {
         if self.log.as_ref().is_none_or(|log| !log.is_out_of_room()) {
             return self.leader_log(broker_id);
         }
@@ -245,13 +254,13 @@ impl Partition {
         let (advanced, waits_for_flush) = {
             let mut state = self.state.lock();
             let known = &state.leadership.assignment;
-            if known.leader_epoch >= 0 && assignment.partition_epoch < known.partition_epoch {
+            if known.leader_epoch.is_valid() && assignment.partition_epoch < known.partition_epoch {
                 return Ok(());
             }
             let is_new_epoch = assignment.leader_epoch > known.leader_epoch;
             // Metadata changes arrive in batches, so another broker may have been the leader in a
             // skipped epoch.
-            let is_unbroken = assignment.leader_epoch <= known.leader_epoch.saturating_add(1);
+            let is_unbroken = assignment.leader_epoch.0 <= known.leader_epoch.0.saturating_add(1);
             let leader = assignment.leader;
             let is_recovering = assignment.is_recovering;
             let leads = leader == self.identity.broker_id;
@@ -332,13 +341,13 @@ impl Partition {
             && self.cluster.has_store()
             && leading.propose_same(assignment, self.cluster.own_epoch())
         {
-            self.cluster.propose((self.identity.topic_id, self.identity.index));
+            self.cluster.propose(self.key());
         }
     }
 
     /// Returns the leader's ID and the leader epoch.
     #[must_use]
-    pub fn leader(&self) -> (i32, i32) {
+    pub fn leader(&self) -> (NodeId, LeaderEpoch) {
         let state = self.state.lock();
         let Assignment { leader, leader_epoch, .. } = state.leadership.assignment;
         (leader, leader_epoch)
@@ -373,7 +382,7 @@ impl Partition {
             {
                 let own_epoch = self.cluster.own_epoch();
                 if leading.propose_joining(assignment, replica, offsets.high_watermark, own_epoch) {
-                    self.cluster.propose((self.identity.topic_id, self.identity.index));
+                    self.cluster.propose(self.key());
                 }
             }
         }
@@ -399,13 +408,13 @@ impl Partition {
         let image = self.cluster.image();
         let known = image.partition(self.identity.topic_id, self.identity.index);
         let Assignment { leader, replicas, .. } = &state.leadership.assignment;
-        let counts = |replica: &&i32| {
+        let counts = |replica: &&NodeId| {
             let is_alive = || image.broker(**replica).is_some_and(|broker| !broker.fenced);
             let may_lead = known
                 .is_some_and(|known| known.isr.contains(*replica) || known.elr.contains(*replica));
             **replica != *leader && (may_lead || is_alive())
         };
-        let log_start = |replica: &i32| match leading.follower(*replica) {
+        let log_start = |replica: &NodeId| match leading.follower(*replica) {
             Some(known) if !self.cluster.is_former(*replica, known.broker_epoch) => known.log_start,
             _ => -1,
         };
@@ -462,7 +471,7 @@ impl Partition {
             let topic = &self.identity.topic;
             let index = self.identity.index;
             tracing::info!(%topic, partition = index, brokers = ?lagging, "removing lagging followers from the ISR");
-            self.cluster.propose((self.identity.topic_id, index));
+            self.cluster.propose(self.key());
         }
     }
 
@@ -522,13 +531,13 @@ impl Partition {
     }
 
     /// Returns true if `replica` is a follower of the partition.
-    pub(super) fn is_replica(state: &State, replica: i32) -> bool {
+    pub(super) fn is_replica(state: &State, replica: NodeId) -> bool {
         let assignment = &state.leadership.assignment;
         replica != assignment.leader && assignment.replicas.contains(&replica)
     }
 
     /// Returns the log if this replica is a follower in `leader_epoch`.
-    pub(super) fn follower_log(state: &mut State, leader_epoch: i32) -> Option<&mut Log> {
+    pub(super) fn follower_log(state: &mut State, leader_epoch: LeaderEpoch) -> Option<&mut Log> {
         let follows = matches!(state.leadership.role, Role::Follower)
             && state.leadership.leader_epoch() == leader_epoch;
         state.log.as_mut().filter(|log| follows && !log.is_offline())

@@ -14,6 +14,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
+use ottla_time::MonotonicTime;
+
 use super::leadership::Assignment;
 
 /// Progress of a follower, from its fetches.
@@ -22,26 +25,31 @@ pub(super) struct Follower {
     pub log_end: i64,
     pub log_start: i64,
     /// The broker epoch in the follower's fetch, or -1 if it sent none.
-    pub broker_epoch: i64,
-    fetched_at: Duration,
-    caught_up_at: Option<Duration>,
+    pub broker_epoch: BrokerEpoch,
+    fetched_at: MonotonicTime,
+    caught_up_at: Option<MonotonicTime>,
     /// End of the leader's log at the last fetch.
     leader_end: i64,
 }
 
 impl Follower {
     /// Returns true if the follower was fully caught up within the last `lag_max`.
-    pub(super) fn is_caught_up(&self, leader_end: i64, now: Duration, lag_max: Duration) -> bool {
+    pub(super) fn is_caught_up(
+        &self,
+        leader_end: i64,
+        now: MonotonicTime,
+        lag_max: Duration,
+    ) -> bool {
         self.log_end >= leader_end
-            || self.caught_up_at.is_some_and(|at| now.saturating_sub(at) <= lag_max)
+            || self.caught_up_at.is_some_and(|at| now.duration_since(at) <= lag_max)
     }
 }
 
 /// A follower's fetch. The fetch offset is the follower's log end offset.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FollowerFetch {
-    pub replica: i32,
-    pub broker_epoch: i64,
+    pub replica: NodeId,
+    pub broker_epoch: BrokerEpoch,
     pub log_end: i64,
     pub log_start: i64,
 }
@@ -49,11 +57,11 @@ pub(super) struct FollowerFetch {
 /// An ISR change proposed to the controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InSyncProposal {
-    pub leader_epoch: i32,
-    pub partition_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
+    pub partition_epoch: PartitionEpoch,
     /// The members of the new ISR and the broker epochs from their fetches (-1 if unknown).
-    pub brokers: Vec<(i32, i64)>,
-    joining: Option<i32>,
+    pub brokers: Vec<(NodeId, BrokerEpoch)>,
+    joining: Option<NodeId>,
 }
 
 /// The leader's state for one leader epoch.
@@ -62,13 +70,13 @@ pub(super) struct Leading {
     /// Log end offset at the start of the epoch, or `None` if there is no log.
     pub epoch_start: Option<i64>,
     /// Start time of the epoch, at which in-sync followers are assumed to be caught up.
-    began: Duration,
-    followers: BTreeMap<i32, Follower>,
+    began: MonotonicTime,
+    followers: BTreeMap<NodeId, Follower>,
     proposal: Option<InSyncProposal>,
 }
 
 impl Leading {
-    pub(super) fn new(epoch_start: Option<i64>, began: Duration) -> Self {
+    pub(super) fn new(epoch_start: Option<i64>, began: MonotonicTime) -> Self {
         Self { epoch_start, began, followers: BTreeMap::new(), proposal: None }
     }
 
@@ -80,21 +88,25 @@ impl Leading {
     }
 
     /// Returns a follower's state, or `None` if it has not fetched yet.
-    pub(super) fn follower(&self, replica: i32) -> Option<&Follower> {
+    pub(super) fn follower(&self, replica: NodeId) -> Option<&Follower> {
         self.followers.get(&replica)
     }
 
     /// Returns a follower's log start and end offsets and the time since it was last caught up.
-    pub(super) fn progress(&self, replica: i32, now: Duration) -> Option<(i64, i64, Duration)> {
+    pub(super) fn progress(
+        &self,
+        replica: NodeId,
+        now: MonotonicTime,
+    ) -> Option<(i64, i64, Duration)> {
         let follower = self.followers.get(&replica)?;
         let caught_up_at = follower.caught_up_at.unwrap_or(self.began);
-        Some((follower.log_start, follower.log_end, now.saturating_sub(caught_up_at)))
+        Some((follower.log_start, follower.log_end, now.duration_since(caught_up_at)))
     }
 
     /// Records a fetch. A follower is caught up if it has reached the leader's log end offset,
     /// either now or as of its previous fetch. The second rule is needed because a follower never
     /// has the newest record under load.
-    pub(super) fn fetched(&mut self, fetch: FollowerFetch, leader_end: i64, now: Duration) {
+    pub(super) fn fetched(&mut self, fetch: FollowerFetch, leader_end: i64, now: MonotonicTime) {
         let known = self.followers.get(&fetch.replica);
         let caught_up_at = match known {
             _ if fetch.log_end >= leader_end => Some(now),
@@ -120,7 +132,7 @@ impl Leading {
         &self,
         assignment: &Assignment,
         own_end: i64,
-        is_joining: impl Fn(i32, &Follower) -> bool,
+        is_joining: impl Fn(NodeId, &Follower) -> bool,
     ) -> Option<i64> {
         let mut reached = own_end;
         let others = assignment.replicas.iter().filter(|replica| **replica != assignment.leader);
@@ -140,7 +152,7 @@ impl Leading {
     }
 
     /// Returns the replica that the pending proposal adds.
-    pub(super) fn joining(&self) -> Option<i32> {
+    pub(super) fn joining(&self) -> Option<NodeId> {
         self.proposal.as_ref().and_then(|proposal| proposal.joining)
     }
 
@@ -158,9 +170,9 @@ impl Leading {
     pub(super) fn propose_joining(
         &mut self,
         assignment: &Assignment,
-        replica: i32,
+        replica: NodeId,
         high_watermark: i64,
-        own_epoch: i64,
+        own_epoch: BrokerEpoch,
     ) -> bool {
         let Some(follower) = self.followers.get(&replica) else { return false };
         let is_in_sync = follower.log_end >= high_watermark
@@ -179,21 +191,21 @@ impl Leading {
         &mut self,
         assignment: &Assignment,
         leader_end: i64,
-        now: Duration,
+        now: MonotonicTime,
         lag_max: Duration,
-        own_epoch: i64,
-    ) -> Vec<i32> {
+        own_epoch: BrokerEpoch,
+    ) -> Vec<NodeId> {
         if self.proposal.is_some() {
             return Vec::new();
         }
-        let lags = |replica: &i32| {
+        let lags = |replica: &NodeId| {
             let follower = self.followers.get(replica);
             let has_all = follower.is_some_and(|follower| follower.log_end >= leader_end);
             let caught_up_at = follower.and_then(|follower| follower.caught_up_at);
-            !has_all && now.saturating_sub(caught_up_at.unwrap_or(self.began)) > lag_max
+            !has_all && now.duration_since(caught_up_at.unwrap_or(self.began)) > lag_max
         };
         let others = assignment.isr.iter().filter(|replica| **replica != assignment.leader);
-        let lagging: Vec<i32> = others.filter(|replica| lags(replica)).copied().collect();
+        let lagging: Vec<NodeId> = others.filter(|replica| lags(replica)).copied().collect();
         if !lagging.is_empty() {
             let brokers = assignment.isr.iter().filter(|replica| !lagging.contains(replica));
             self.propose(assignment, brokers.copied().collect(), None, own_epoch);
@@ -203,7 +215,7 @@ impl Leading {
 
     /// Proposes an unchanged ISR, which like every proposal reports that the leader has recovered.
     /// Returns false if another proposal is pending.
-    pub(super) fn propose_same(&mut self, assignment: &Assignment, own_epoch: i64) -> bool {
+    pub(super) fn propose_same(&mut self, assignment: &Assignment, own_epoch: BrokerEpoch) -> bool {
         let is_free = self.proposal.is_none();
         if is_free {
             self.propose(assignment, assignment.isr.clone(), None, own_epoch);
@@ -214,14 +226,14 @@ impl Leading {
     fn propose(
         &mut self,
         assignment: &Assignment,
-        brokers: Vec<i32>,
-        joining: Option<i32>,
-        own_epoch: i64,
+        brokers: Vec<NodeId>,
+        joining: Option<NodeId>,
+        own_epoch: BrokerEpoch,
     ) {
-        let epoch = |broker: i32| match self.followers.get(&broker) {
+        let epoch = |broker: NodeId| match self.followers.get(&broker) {
             _ if broker == assignment.leader => own_epoch,
             Some(follower) => follower.broker_epoch,
-            None => -1,
+            None => BrokerEpoch::NONE,
         };
         self.proposal = Some(InSyncProposal {
             leader_epoch: assignment.leader_epoch,
@@ -237,25 +249,37 @@ mod tests {
     use super::*;
 
     const LAG_MAX: Duration = Duration::from_secs(30);
+    const OWN_EPOCH: BrokerEpoch = BrokerEpoch(5);
 
     fn assignment(isr: &[i32]) -> Assignment {
         Assignment {
-            leader: 1,
-            leader_epoch: 3,
-            partition_epoch: 7,
-            replicas: vec![1, 2, 3],
-            isr: isr.to_vec(),
+            leader: NodeId(1),
+            leader_epoch: LeaderEpoch(3),
+            partition_epoch: PartitionEpoch(7),
+            replicas: vec![NodeId(1), NodeId(2), NodeId(3)],
+            isr: NodeId::from_wire(isr),
             is_recovering: false,
         }
     }
 
-    fn at(seconds: u64) -> Duration {
-        Duration::from_secs(seconds)
+    fn at(seconds: u64) -> MonotonicTime {
+        MonotonicTime(Duration::from_secs(seconds))
     }
 
     /// Simulates a fetch by `replica` at `log_end` while the leader's log ends at `leader_end`.
-    fn fetch(leading: &mut Leading, replica: i32, log_end: i64, leader_end: i64, now: Duration) {
-        let fetch = FollowerFetch { replica, broker_epoch: 9, log_end, log_start: 0 };
+    fn fetch(
+        leading: &mut Leading,
+        replica: i32,
+        log_end: i64,
+        leader_end: i64,
+        now: MonotonicTime,
+    ) {
+        let fetch = FollowerFetch {
+            replica: NodeId(replica),
+            broker_epoch: BrokerEpoch(9),
+            log_end,
+            log_start: 0,
+        };
         leading.fetched(fetch, leader_end, now);
     }
 
@@ -269,14 +293,23 @@ mod tests {
         let alone = assignment(&[1]);
         fetch(&mut leading, 2, 50, 100, at(0));
         assert_eq!(end(&leading, &alone), Some(100));
-        assert_eq!(leading.replicated_end(&alone, 100, |replica, _| replica == 2), Some(50));
-        assert!(!leading.propose_joining(&alone, 2, 51, 5), "behind the high watermark");
-        assert!(leading.propose_joining(&alone, 2, 50, 5));
+        assert_eq!(
+            leading.replicated_end(&alone, 100, |replica, _| replica == NodeId(2)),
+            Some(50)
+        );
+        assert!(
+            !leading.propose_joining(&alone, NodeId(2), 51, OWN_EPOCH),
+            "behind the high watermark"
+        );
+        assert!(leading.propose_joining(&alone, NodeId(2), 50, OWN_EPOCH));
         assert_eq!(end(&leading, &alone), Some(50));
         let proposal = leading.proposal().expect("one is open").clone();
-        assert_eq!(proposal.brokers, [(1, 5), (2, 9)]);
+        assert_eq!(proposal.brokers, [(NodeId(1), OWN_EPOCH), (NodeId(2), BrokerEpoch(9))]);
         fetch(&mut leading, 3, 100, 100, at(0));
-        assert!(!leading.propose_joining(&alone, 3, 50, 5), "one proposal at a time");
+        assert!(
+            !leading.propose_joining(&alone, NodeId(3), 50, OWN_EPOCH),
+            "one proposal at a time"
+        );
         assert!(leading.withdraw(&proposal) && !leading.withdraw(&proposal));
         assert_eq!(end(&leading, &alone), Some(100));
     }
@@ -285,9 +318,9 @@ mod tests {
     fn replica_before_the_start_of_the_leader_epoch_is_not_in_sync() {
         let mut leading = Leading::new(Some(80), at(0));
         fetch(&mut leading, 2, 60, 100, at(0));
-        assert!(!leading.propose_joining(&assignment(&[1]), 2, 50, 5));
+        assert!(!leading.propose_joining(&assignment(&[1]), NodeId(2), 50, OWN_EPOCH));
         fetch(&mut leading, 2, 80, 100, at(0));
-        assert!(leading.propose_joining(&assignment(&[1]), 2, 50, 5));
+        assert!(leading.propose_joining(&assignment(&[1]), NodeId(2), 50, OWN_EPOCH));
     }
 
     #[test]
@@ -297,10 +330,10 @@ mod tests {
         assert_eq!(end(&leading, &all), None, "no follower has fetched");
         fetch(&mut leading, 2, 100, 100, at(10));
         fetch(&mut leading, 3, 20, 100, at(10));
-        assert!(leading.propose_leaving(&all, 100, at(30), LAG_MAX, 5).is_empty());
-        assert_eq!(leading.propose_leaving(&all, 100, at(31), LAG_MAX, 5), [3]);
+        assert!(leading.propose_leaving(&all, 100, at(30), LAG_MAX, OWN_EPOCH).is_empty());
+        assert_eq!(leading.propose_leaving(&all, 100, at(31), LAG_MAX, OWN_EPOCH), [NodeId(3)]);
         assert_eq!(end(&leading, &all), Some(20));
-        let smaller = Assignment { partition_epoch: 8, ..assignment(&[1, 2]) };
+        let smaller = Assignment { partition_epoch: PartitionEpoch(8), ..assignment(&[1, 2]) };
         leading.reassigned(&smaller);
         assert_eq!((leading.proposal(), end(&leading, &smaller)), (None, Some(100)));
     }
@@ -310,7 +343,7 @@ mod tests {
         let all = assignment(&[1, 2]);
         let mut leading = Leading::new(Some(0), at(0));
         fetch(&mut leading, 2, 100, 100, at(1));
-        let idle = leading.propose_leaving(&all, 100, at(1000), LAG_MAX, 5);
+        let idle = leading.propose_leaving(&all, 100, at(1000), LAG_MAX, OWN_EPOCH);
         assert!(idle.is_empty(), "it has everything");
         // A follower stays in sync if each fetch reaches the leader's log end offset as of the
         // previous fetch.
@@ -318,12 +351,12 @@ mod tests {
             let end = 100 * second;
             fetch(&mut leading, 2, end - 100, end, at(second as u64));
         }
-        assert!(leading.propose_leaving(&all, 10_000, at(100), LAG_MAX, 5).is_empty());
+        assert!(leading.propose_leaving(&all, 10_000, at(100), LAG_MAX, OWN_EPOCH).is_empty());
         // From now on it falls behind.
         for second in 100..140 {
             fetch(&mut leading, 2, 9_700, 100 * second, at(second as u64));
         }
-        assert_eq!(leading.propose_leaving(&all, 14_000, at(140), LAG_MAX, 5), [2]);
+        assert_eq!(leading.propose_leaving(&all, 14_000, at(140), LAG_MAX, OWN_EPOCH), [NodeId(2)]);
     }
 
     #[test]
@@ -331,8 +364,8 @@ mod tests {
         let mut leading = Leading::new(Some(0), at(0));
         let alone = assignment(&[1]);
         fetch(&mut leading, 2, 100, 100, at(0));
-        assert!(leading.propose_joining(&alone, 2, 100, 5));
+        assert!(leading.propose_joining(&alone, NodeId(2), 100, OWN_EPOCH));
         leading.reassigned(&alone);
-        assert_eq!(leading.joining(), Some(2), "the controller may have agreed already");
+        assert_eq!(leading.joining(), Some(NodeId(2)), "the controller may have agreed already");
     }
 }

@@ -17,7 +17,7 @@
 //! - [`following`]: replication from the leader
 //! - [`future`]: the future log during a move to another directory
 //! - [`flush`]: the flush thread
-//! - [`journals`]: the write-ahead log threads for `ottla.durability=fsync`
+//! - [`wal`]: the write-ahead log threads for `ottla.durability=fsync`
 //! - [`cleaning`]: the compaction lock
 //! - [`settings`]: topic configuration
 //! - [`counters`], [`traffic`]: cumulative counters and recent rates
@@ -29,9 +29,6 @@ mod diskless;
 mod flush;
 mod following;
 mod future;
-#[cfg(test)]
-mod journal_tests;
-mod journals;
 mod leadership;
 mod leading;
 mod offsets;
@@ -43,6 +40,9 @@ mod state;
 mod stored;
 mod tiering;
 mod traffic;
+mod wal;
+#[cfg(test)]
+mod wal_tests;
 
 pub use append::{Append, AppendFailure};
 pub use consumers::ReadableFollower;
@@ -62,9 +62,9 @@ pub(crate) use diskless::LedLog;
 pub(crate) use flush::Flusher;
 pub(crate) use following::{FetchedRecords, FollowFailure, FollowPosition};
 pub(crate) use future::{Copied, CopyFailure, Promoted};
-pub(crate) use journals::Journals;
 pub(crate) use leadership::Assignment;
 pub(crate) use settings::{KnownReplica, SnapshotSettings};
 pub(crate) use state::{Identity, Services};
 pub(crate) use stored::StoreDuty;
 pub(crate) use tiering::ReplicaLog;
+pub(crate) use wal::Journals;

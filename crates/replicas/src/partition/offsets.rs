@@ -1,5 +1,6 @@
 //! Offset lookups by timestamp and leader epoch, and DeleteRecords.
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::{ActiveProducer, AppendError, EpochEnd, Isolation, Log, TimestampOffset};
 use ottla_wire::ErrorCode;
 
@@ -26,7 +27,7 @@ pub mod timestamp {
 pub struct OffsetQuery {
     /// A timestamp, or one of [`timestamp`].
     pub timestamp: i64,
-    pub current_leader_epoch: Option<i32>,
+    pub current_leader_epoch: Option<LeaderEpoch>,
     /// The client's isolation level, or `None` for followers and debugging clients.
     pub isolation: Option<Isolation>,
     pub only_from_leader: bool,
@@ -74,19 +75,22 @@ impl Partition {
             query.isolation.is_some() && state.leadership.is_lagging(offsets.high_watermark);
         let at =
             |offset, leader_epoch| Some(TimestampOffset { timestamp: -1, offset, leader_epoch });
-        let in_log = |offset| at(offset, log.epoch_for_offset(offset).unwrap_or(-1));
+        let in_log = |offset| at(offset, log.epoch_for_offset(offset).unwrap_or(LeaderEpoch::NONE));
         let highest_remote = || log.highest_remote_offset().ok_or(ErrorCode::OffsetNotAvailable);
         let found = match query.timestamp {
             timestamp::LATEST if is_lagging => return Err(ErrorCode::OffsetNotAvailable),
             timestamp::LATEST => return Ok(at(readable_end, state.leadership.leader_epoch())),
             timestamp::EARLIEST => {
-                return Ok(at(offsets.log_start, log.earliest_epoch().unwrap_or(-1)));
+                return Ok(at(
+                    offsets.log_start,
+                    log.earliest_epoch().unwrap_or(LeaderEpoch::NONE),
+                ));
             }
             timestamp::EARLIEST_LOCAL => return Ok(in_log(log.local_log_start_offset())),
             timestamp::LATEST_TIERED | timestamp::EARLIEST_PENDING_UPLOAD
                 if log.tiering().is_none() =>
             {
-                Ok(at(-1, -1))
+                Ok(at(-1, LeaderEpoch::NONE))
             }
             timestamp::LATEST_TIERED => Ok(in_log(highest_remote()?)),
             timestamp::EARLIEST_PENDING_UPLOAD => {
@@ -119,8 +123,8 @@ impl Partition {
     /// Returns an epoch or leadership error, or `KAFKA_STORAGE_ERROR`.
     pub fn epoch_end(
         &self,
-        current_leader_epoch: Option<i32>,
-        leader_epoch: i32,
+        current_leader_epoch: Option<LeaderEpoch>,
+        leader_epoch: LeaderEpoch,
     ) -> Result<Option<EpochEnd>, ErrorCode> {
         let state = self.state.lock();
         let log = state.readable_log(current_leader_epoch, true, self.identity.broker_id)?;

@@ -1,5 +1,6 @@
 //! Serves fetches from the local log.
 
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::{
     AbortedTransaction, EpochEnd, FileSlice, Isolation, LogRead, Offsets, ReadError, ReadOptions,
 };
@@ -17,8 +18,8 @@ pub struct PartitionRequest {
     /// The follower's log start offset; −1 from consumers.
     pub log_start_offset: i64,
     pub bytes_max: i32,
-    pub current_leader_epoch: Option<i32>,
-    pub last_fetched_epoch: Option<i32>,
+    pub current_leader_epoch: Option<LeaderEpoch>,
+    pub last_fetched_epoch: Option<LeaderEpoch>,
 }
 
 impl PartitionRequest {
@@ -32,9 +33,9 @@ impl PartitionRequest {
 #[derive(Clone, Copy, Debug)]
 pub struct Fetch {
     /// The follower that fetches; `None` for a consumer.
-    pub replica: Option<i32>,
+    pub replica: Option<NodeId>,
     /// The follower's broker epoch, or -1 if it sent none.
-    pub replica_epoch: i64,
+    pub replica_epoch: BrokerEpoch,
     /// Consumers before version 11, and followers, read from the leader only.
     pub only_from_leader: bool,
     pub isolation: Isolation,
@@ -159,9 +160,9 @@ impl State {
     /// Checks epoch and leadership, in Kafka's order.
     pub(super) fn readable_log(
         &self,
-        current_leader_epoch: Option<i32>,
+        current_leader_epoch: Option<LeaderEpoch>,
         only_from_leader: bool,
-        broker_id: i32,
+        broker_id: NodeId,
     ) -> Result<&ottla_log::Log, ErrorCode> {
         let log = self.log()?;
         self.leadership.check_epoch(current_leader_epoch)?;

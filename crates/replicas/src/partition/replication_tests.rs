@@ -5,6 +5,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_log::EpochEnd;
 use ottla_wire::messages::{
     BrokerRegistrationChangeRecord, MetadataRecord, PartitionChangeRecord, RegisterBrokerRecord,
@@ -64,7 +65,11 @@ fn fetch_in(partition: &Partition, log: Range<i64>, broker_epoch: i64) -> Leader
         current_leader_epoch: Some(leader_epoch),
         last_fetched_epoch: None,
     };
-    answer(partition, &FollowerFetch { leader_epoch, request }, (FOLLOWER, broker_epoch))
+    answer(
+        partition,
+        &FollowerFetch { leader_epoch, request },
+        (NodeId(FOLLOWER), BrokerEpoch(broker_epoch)),
+    )
 }
 
 fn put(partition: &Arc<Partition>, value: &str) {
@@ -92,7 +97,10 @@ async fn records_of_earlier_epochs_commit_without_a_new_one() {
     let (id, partition) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
     put(&partition, "x");
     fixture.lead_elsewhere(id, BROKER);
-    assert_eq!((partition.leader(), high_watermark(&partition)), ((BROKER, 1), 0));
+    assert_eq!(
+        (partition.leader(), high_watermark(&partition)),
+        ((NodeId(BROKER), LeaderEpoch(1)), 0)
+    );
     fetch(&partition, 1, -1);
     assert_eq!(high_watermark(&partition), 1);
 }
@@ -111,7 +119,10 @@ async fn replica_joins_with_the_epoch_of_its_registration_alone() {
     assert_eq!(partition.in_sync_proposal(), None, "the metadata does not have that process yet");
     fetch(&partition, 0, 7);
     let proposal = partition.in_sync_proposal().expect("it has everything");
-    assert_eq!(proposal.brokers, [(BROKER, -1), (FOLLOWER, 7)]);
+    assert_eq!(
+        proposal.brokers,
+        [(NodeId(BROKER), BrokerEpoch::NONE), (NodeId(FOLLOWER), BrokerEpoch(7))]
+    );
 }
 
 #[tokio::test]
@@ -148,7 +159,11 @@ fn proposing(fixture: &mut Fixture) -> (Uuid, Arc<Partition>, InSyncProposal) {
 }
 
 fn accepted(partition_epoch: i32) -> InSyncDecision {
-    InSyncDecision::Current { isr: vec![BROKER, FOLLOWER], leader_epoch: 0, partition_epoch }
+    InSyncDecision::Current {
+        isr: vec![NodeId(BROKER), NodeId(FOLLOWER)],
+        leader_epoch: LeaderEpoch(0),
+        partition_epoch: PartitionEpoch(partition_epoch),
+    }
 }
 
 #[tokio::test]
@@ -208,10 +223,10 @@ async fn records_that_the_next_leader_commits_are_acknowledged_by_the_former_one
     let lost = put();
     fixture.lead_elsewhere(topic_id, FOLLOWER);
     assert!(partition.may_still_commit(&copied) && partition.may_still_commit(&lost));
-    let end = EpochEnd { leader_epoch: 0, end_offset: 1 };
-    partition.truncate_to_leader(1, end, START_MS).expect("it follows");
+    let end = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 1 };
+    partition.truncate_to_leader(LeaderEpoch(1), end, START_MS).expect("it follows");
     assert!(partition.may_still_commit(&copied) && !partition.may_still_commit(&lost));
-    let fetch = next_fetch(&partition, 1).expect("it follows");
+    let fetch = next_fetch(&partition, LeaderEpoch(1)).expect("it follows");
     let answer =
         LeaderResponse::Records { records: Bytes::new(), high_watermark: 1, log_start_offset: 0 };
     assert!(take_in(&partition, &fetch, answer, START_MS));

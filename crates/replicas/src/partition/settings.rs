@@ -5,14 +5,13 @@
 
 use std::sync::Arc;
 
-use ottla_log::{
-    BrokerCompression, CleanupPolicy, Durability, LogConfig, Tiering, TimestampType, TopicPartition,
-};
+use ottla_ids::NodeId;
+use ottla_log::{BrokerCompression, CleanupPolicy, Durability, LogConfig, Tiering, TimestampType};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::{gets_snapshots, is_diskless};
 use ottla_metadata::config::{BrokerValues, Layers, Values, broker, resolve, topic};
 use ottla_tiered::METADATA_TOPIC;
-use ottla_wire::Uuid;
+use ottla_wire::{TopicPartition, Uuid};
 
 /// Kafka's internal topics, which are never tiered regardless of their settings.
 const NEVER_TIERED: [&str; 4] =
@@ -52,7 +51,7 @@ pub(crate) struct SnapshotSettings {
 /// Resolves settings from the broker's properties file and the cluster metadata.
 #[derive(Clone, Debug)]
 pub struct SettingsSource {
-    pub broker_id: i32,
+    pub broker_id: NodeId,
     /// The properties file and the command line.
     pub file: Arc<Values>,
 }

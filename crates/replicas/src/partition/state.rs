@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwap;
-use ottla_log::{AppendPolicy, Log, LogKey, Offsets, TopicPartition};
+use ottla_ids::NodeId;
+use ottla_log::{AppendPolicy, Log, Offsets};
 use ottla_supervision::panics::CriticalMutex;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
 use super::cleaning::{Cleaning, CleaningGuard};
@@ -29,7 +30,7 @@ pub(crate) struct Identity {
     pub topic_id: Uuid,
     pub index: i32,
     /// The broker that hosts this replica.
-    pub broker_id: i32,
+    pub broker_id: NodeId,
     /// Distinguishes successive logs with the same name: 0 for a log found on disk at startup, and
     /// a unique number for each log that this process creates.
     pub generation: u64,
@@ -144,7 +145,7 @@ impl Partition {
 
     /// Returns the topic name and partition index.
     pub(crate) fn name(&self) -> TopicPartition {
-        TopicPartition::new(&*self.identity.topic, self.identity.index)
+        TopicPartition::new(Arc::clone(&self.identity.topic), self.identity.index)
     }
 
     /// See [`Identity::generation`].
@@ -222,9 +223,9 @@ impl Partition {
         }
     }
 
-    /// Returns the log's key in its directory's WAL.
-    pub(crate) fn journal_key(&self) -> LogKey {
-        LogKey { topic_id: self.identity.topic_id, partition: self.identity.index }
+    /// Returns the topic ID and partition index.
+    pub(crate) fn key(&self) -> TopicIdPartition {
+        TopicIdPartition { topic_id: self.identity.topic_id, partition: self.identity.index }
     }
 
     /// Returns the current settings.

@@ -18,8 +18,10 @@
 //! Records wait in the local log until they are uploaded. As that backlog grows, producers are
 //! first slowed down and then rejected.
 
+use ottla_ids::{LeaderEpoch, NodeId};
+
 use super::settings::SnapshotSettings;
-use crate::log_store::Uploads;
+use crate::object_storage::Uploads;
 
 /// Upload backlog of a partition at which producers must wait before their next request.
 const BACKPRESSURE_BYTES: u64 = 16 << 20;
@@ -29,7 +31,7 @@ const UNJOURNALED_BYTES_MAX: u64 = 128 << 20;
 /// A leader's object storage work for one leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StoreDuty {
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     pub gets_snapshots: bool,
     pub is_diskless: bool,
 }
@@ -37,7 +39,7 @@ pub(crate) struct StoreDuty {
 /// An election of this broker as the leader.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Election {
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// True if this broker served the immediately preceding epoch.
     pub is_reelection: bool,
     /// True if the controller cannot guarantee that the log is complete, and the broker has object
@@ -62,7 +64,7 @@ pub(super) struct Stored {
     /// The last epoch in which this broker was the leader, provided that no other broker has led
     /// since. It outlives the leadership, because a clean shutdown resigns before the final
     /// snapshot.
-    pub led_epoch: Option<i32>,
+    pub led_epoch: Option<LeaderEpoch>,
     /// Set while acknowledgments wait for the journal.
     pub journaling: Option<Box<Journaling>>,
 }
@@ -98,12 +100,12 @@ impl Stored {
 
     /// Records that `leader` is now another broker, or -1. `has_served` is true only if this
     /// broker's log was complete until now.
-    pub fn leadership_ended(&mut self, leader: i32, has_served: bool) {
-        if leader >= 0 {
+    pub fn leadership_ended(&mut self, leader: NodeId, has_served: bool) {
+        if leader.is_valid() {
             self.is_new = false;
             self.lacks_records = false;
         }
-        if leader >= 0 || !has_served {
+        if leader.is_valid() || !has_served {
             self.led_epoch = None;
             self.journaling = None;
         }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::{Isolation, Log, TimestampOffset};
 use ottla_tiered::{Error, LockedLog, PartitionId};
 use ottla_wire::ErrorCode;
@@ -148,14 +149,14 @@ impl Partition {
 #[derive(Debug)]
 pub(crate) struct ReplicaLog {
     pub partition: Arc<Partition>,
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// If set, the handle is valid only at this log end offset, so that a follower that has made
     /// progress is not truncated.
     pub log_end: Option<i64>,
 }
 
 impl ReplicaLog {
-    pub fn in_epoch(partition: &Arc<Partition>, leader_epoch: i32) -> Self {
+    pub fn in_epoch(partition: &Arc<Partition>, leader_epoch: LeaderEpoch) -> Self {
         Self { partition: Arc::clone(partition), leader_epoch, log_end: None }
     }
 

@@ -6,6 +6,7 @@
 use std::ops::AddAssign;
 use std::time::Duration;
 
+use ottla_time::MonotonicTime;
 use ottla_wire::additions::Rates;
 
 use super::Partition;
@@ -80,9 +81,9 @@ impl AddAssign for Traffic {
 }
 
 impl Mark {
-    pub(super) fn new(now: Duration, counts: &Counts) -> Self {
+    pub(super) fn new(now: MonotonicTime, counts: &Counts) -> Self {
         Self {
-            at_ms: now.as_millis() as u32,
+            at_ms: now.0.as_millis() as u32,
             records_in: counts.messages_in as u32,
             bytes_in: counts.bytes_in,
             bytes_out: counts.bytes_out,
@@ -109,7 +110,7 @@ mod tests {
             let edge = u64::from(u32::MAX);
             let counts =
                 Counts { messages_in: edge + more, bytes_in: 10 * more, ..Counts::default() };
-            Mark::new(Duration::from_millis(edge + more_ms), &counts)
+            Mark::new(MonotonicTime(Duration::from_millis(edge + more_ms)), &counts)
         };
         let (traffic, window) = mark(30_000, 60).since(mark(0, 0));
         assert_eq!(traffic.over(window), Rates { records_in: 2.0, bytes_in: 20.0, bytes_out: 0.0 });

@@ -7,11 +7,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::ReadOptions;
+use ottla_wire::TopicIdPartition;
 use tokio::time::Instant;
 
 use super::chunk::{Chunk, Part};
-use crate::cluster::PartitionId;
 
 /// Memory limit for all chunks, including reads in progress. An oversized first batch can exceed
 /// its reservation. Read-ahead may use half of the limit.
@@ -30,9 +31,9 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 /// The origin of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Source {
-    pub partition: PartitionId,
+    pub partition: TopicIdPartition,
     /// Part of the cache key because an unclean election can change the record at an offset.
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// True for `read_committed`.
     pub has_aborted: bool,
 }
@@ -198,7 +199,11 @@ mod tests {
     };
 
     fn source(index: i32) -> Source {
-        Source { partition: (Uuid::ZERO, index), leader_epoch: 0, has_aborted: false }
+        Source {
+            partition: TopicIdPartition::new(Uuid::ZERO, index),
+            leader_epoch: LeaderEpoch(0),
+            has_aborted: false,
+        }
     }
 
     #[test]

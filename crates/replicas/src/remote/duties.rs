@@ -5,6 +5,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use ottla_ids::LeaderEpoch;
+use ottla_wire::TopicIdPartition;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
@@ -12,7 +14,6 @@ use tokio::time::{sleep, timeout};
 
 use super::RemoteLogManager;
 use super::rounds::{Progress, Rounds};
-use crate::cluster::PartitionId;
 use crate::{Partition, ReplicaManager};
 
 /// Maximum time between reconciliations.
@@ -24,7 +25,7 @@ const REVIEW_PAUSE: Duration = Duration::from_millis(50);
 /// A replica's tiered storage work for one leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Duty {
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     pub is_leader: bool,
     /// False if tiering was disabled and the remote records must be deleted.
     pub is_tiered: bool,
@@ -34,7 +35,7 @@ pub(crate) struct Duty {
 #[derive(Debug, Default)]
 pub(super) struct Duties {
     pub changed: Notify,
-    pub tasks: Mutex<HashMap<PartitionId, Task>>,
+    pub tasks: Mutex<HashMap<TopicIdPartition, Task>>,
 }
 
 /// One partition's task, which is aborted on drop.
@@ -81,7 +82,7 @@ impl RemoteLogManager {
         let mut tasks = self.duties.tasks.lock();
         let mut former = std::mem::take(&mut *tasks);
         for (partition, duty, highest_remote_offset) in due {
-            let id = (partition.topic_id(), partition.index());
+            let id = partition.key();
             let is_same = |task: &Task| {
                 task.duty == duty && task.partition.as_ptr() == Arc::as_ptr(partition)
             };
@@ -89,7 +90,7 @@ impl RemoteLogManager {
                 former.remove(&id).filter(is_same).unwrap_or_else(|| self.begin(partition, duty));
             if let Some(time) = task.progress.lock().stalled(highest_remote_offset, interval) {
                 tracing::warn!(
-                    topic = %partition.topic(), partition = id.1, seconds = time.as_secs(),
+                    topic = %partition.topic(), partition = id.partition, seconds = time.as_secs(),
                     "a tiered partition is not making progress with remote storage, so its \
                      segments remain on disk; hint: check object storage, the copy quota and \
                      the topic __remote_log_metadata"

@@ -82,6 +82,7 @@ impl Quota {
 mod tests {
     use std::sync::Arc;
 
+    use ottla_ids::NodeId;
     use ottla_metadata::MetadataImage;
 
     use super::*;
@@ -89,7 +90,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn bytes_keep_to_the_rate_after_a_burst() {
         let limit = ("remote.log.manager.copy.max.bytes.per.second".to_owned(), "1000".to_owned());
-        let values = BrokerValues::new(Arc::new([limit].into()), 1, &MetadataImage::empty());
+        let values =
+            BrokerValues::new(Arc::new([limit].into()), NodeId(1), &MetadataImage::empty());
         let quota = Quota::default();
         let begun = Instant::now();
         quota.configure(&values, "remote.log.manager.copy");

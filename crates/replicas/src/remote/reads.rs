@@ -71,7 +71,7 @@ impl RemoteLogManager {
         local_start: i64,
     ) -> Option<Part> {
         let source = Source {
-            partition: (log.partition.topic_id(), log.partition.index()),
+            partition: log.partition.key(),
             leader_epoch: log.leader_epoch,
             has_aborted: options.isolation == Isolation::TransactionCommitted,
         };

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_log::{AbortedTransaction, Isolation, ReadOptions, TopicPartition};
+use ottla_ids::{BrokerEpoch, NodeId};
+use ottla_log::{AbortedTransaction, Isolation, ReadOptions};
 use ottla_metadata::MetadataImage;
 use ottla_object_store::Faults;
 use ottla_tiered::RemoteRecords;
 use ottla_wire::records::{BatchBuilder, BatchOptions, BatchViews};
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 use ottla_world::memory::{ManualClock, MemoryDisk};
 use tokio::time::{Instant, sleep};
 
@@ -49,8 +50,8 @@ fn fetch(
         last_fetched_epoch: None,
     };
     let fetch = Fetch {
-        replica,
-        replica_epoch: -1,
+        replica: replica.map(NodeId),
+        replica_epoch: BrokerEpoch::NONE,
         only_from_leader: false,
         isolation: Isolation::HighWatermark,
         bytes_left: usize::MAX,
@@ -124,7 +125,7 @@ async fn log_start_outlasts_a_restart_below_the_local_one() {
         until(|| bucket.store.keys().len() < objects).await;
         fixture.partitions().stop_remote_storage().await;
         if is_clean {
-            fixture.partitions().shutdown(1, START_MS);
+            fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
             assert_eq!(fixture.text("/a/log-start-offset-checkpoint"), "0\n1\nt 0 7\n");
         }
         let Fixture { disk, clock, image, broker } = fixture;

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use ottla_wire::Uuid;
+use ottla_wire::{TopicIdPartition, Uuid};
 use parking_lot::Mutex;
 
 use super::reconcile::Target;
@@ -33,7 +33,7 @@ pub(super) struct Creation {
 
 #[derive(Debug, Default)]
 struct State {
-    planned: VecDeque<(Uuid, i32)>,
+    planned: VecDeque<TopicIdPartition>,
     thread: Option<JoinHandle<()>>,
     is_running: bool,
     is_stopped: bool,
@@ -41,11 +41,11 @@ struct State {
 
 impl Creation {
     pub(super) fn plan(&self, topic: Uuid, index: i32) {
-        self.state.lock().planned.push_back((topic, index));
+        self.state.lock().planned.push_back(TopicIdPartition::new(topic, index));
     }
 
     /// Returns the next log to create, or `None` if the thread should exit.
-    fn next(&self) -> Option<(Uuid, i32)> {
+    fn next(&self) -> Option<TopicIdPartition> {
         let mut state = self.state.lock();
         let next = state.planned.pop_front();
         state.is_running = next.is_some();
@@ -78,9 +78,9 @@ impl ReplicaManager {
     }
 
     fn create_all_planned(&self) {
-        while let Some((topic, index)) = self.creation.next() {
-            if let Some(topic) = self.topic_by_id(topic) {
-                self.replica_of(&topic, index);
+        while let Some(key) = self.creation.next() {
+            if let Some(topic) = self.topic_by_id(key.topic_id) {
+                self.replica_of(&topic, key.partition);
             }
         }
     }
@@ -146,6 +146,7 @@ impl ReplicaManager {
 
 #[cfg(test)]
 mod tests {
+    use ottla_ids::BrokerEpoch;
     use ottla_wire::ErrorCode;
 
     use super::*;
@@ -196,13 +197,17 @@ mod tests {
         fixture.create_replicated("many", MANY, &[], &[BROKER, 2], &[BROKER, 2]);
         fixture.partition("many", 7);
         assert_eq!(logs(&fixture), 1);
-        fixture.partitions().shutdown(5, START_MS);
+        fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
         assert_eq!(logs(&fixture), MANY as usize);
 
         let Fixture { disk, clock, image, broker } = fixture;
         drop(broker);
         let directories = Directories { directories: &["/data"], ..Directories::default() };
         let fixture = Fixture::built_on(disk, clock, directories, image.as_ref().clone());
-        assert_eq!(fixture.partitions().previous_epoch(&image), 5, "no replica is lost");
+        assert_eq!(
+            fixture.partitions().previous_epoch(&image),
+            BrokerEpoch(5),
+            "no replica is lost"
+        );
     }
 }

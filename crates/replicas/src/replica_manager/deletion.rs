@@ -5,9 +5,9 @@
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
-use ottla_log::{Log, TopicPartition};
+use ottla_log::Log;
 use ottla_metadata::config::tiering::is_diskless;
-use ottla_wire::Uuid;
+use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Random;
 
 use super::ReplicaManager;

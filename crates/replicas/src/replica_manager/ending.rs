@@ -1,8 +1,10 @@
 //! Closes all logs at shutdown, using `num.recovery.threads.per.data.dir` threads per directory.
 //! Closing a log waits for a sync, and disks can handle several syncs concurrently.
 
-use ottla_log::{Log, OffsetsByPartition, TopicPartition};
+use ottla_ids::BrokerEpoch;
+use ottla_log::{Log, OffsetsByPartition};
 use ottla_metadata::MetadataImage;
+use ottla_wire::TopicPartition;
 use parking_lot::Mutex;
 
 use super::deletion::Unclaimed;
@@ -32,7 +34,7 @@ struct ShutdownOutcome {
 impl ReplicaManager {
     /// Closes all logs, and writes the clean shutdown marker in each directory whose logs all
     /// closed successfully.
-    pub fn shutdown(&self, broker_epoch: i64, now_ms: i64) {
+    pub fn shutdown(&self, broker_epoch: BrokerEpoch, now_ms: i64) {
         self.stop_loading();
         self.finish_creating();
         self.checkpointing.lock().is_shutting_down = true;

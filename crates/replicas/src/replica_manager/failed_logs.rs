@@ -3,8 +3,8 @@
 //! Such a log keeps its replica offline, because an empty log in its place would hide its records. It must not do so for
 //! longer than the replica exists, and it must never become the log of a later topic with the same name.
 
-use ottla_log::{LogConfig, TopicPartition};
-use ottla_wire::Uuid;
+use ottla_log::LogConfig;
+use ottla_wire::{TopicPartition, Uuid};
 
 use super::ReplicaManager;
 

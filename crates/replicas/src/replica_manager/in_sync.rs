@@ -32,9 +32,9 @@ impl ReplicaManager {
     #[must_use]
     pub fn take_in_sync_proposals(&self) -> Vec<(Arc<Partition>, InSyncProposal)> {
         let proposing = self.cluster.take_proposing().into_iter();
-        let partitions = proposing.filter_map(|(topic, index)| {
-            let topic = self.topic_by_id(topic)?;
-            self.get(&topic.name, index)
+        let partitions = proposing.filter_map(|key| {
+            let topic = self.topic_by_id(key.topic_id)?;
+            self.get(&topic.name, key.partition)
         });
         partitions
             .filter_map(|partition| Some((partition.clone(), partition.in_sync_proposal()?)))
@@ -66,7 +66,8 @@ impl ReplicaManager {
     /// back the high watermark as a follower.
     #[must_use]
     pub fn is_replaceable_while_full(&self) -> bool {
-        let (image, own_id) = (self.cluster.image(), self.broker_id());
+        let image = self.cluster.image();
+        let own_id = self.broker_id();
         self.all().iter().any(|partition| {
             partition.with_log(|log| log.is_out_of_room()) == Some(true)
                 && image.partition(partition.topic_id(), partition.index()).is_some_and(|known| {
@@ -78,6 +79,6 @@ impl ReplicaManager {
 
     /// Requeues a proposal that the controller has not decided.
     pub fn propose_again(&self, partition: &Partition) {
-        self.cluster.propose((partition.topic_id(), partition.index()));
+        self.cluster.propose(partition.key());
     }
 }

@@ -13,10 +13,10 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_log::{
-    Error, Listing, Log, LogConfig, LogDirectory, OffsetsByPartition, RecoveryWatch,
-    TopicPartition, UnopenedLog,
+    Error, Listing, Log, LogConfig, LogDirectory, OffsetsByPartition, RecoveryWatch, UnopenedLog,
 };
 use ottla_metadata::MetadataImage;
+use ottla_wire::TopicPartition;
 use parking_lot::{Condvar, Mutex};
 
 use super::{LoadError, ReplicaManager};
@@ -192,7 +192,7 @@ struct Opener<Opened> {
     opened: Arc<Opened>,
     now_ms: i64,
     /// The previous topic's configuration, cached because logs are sorted by name.
-    last: Option<(String, Arc<LogConfig>)>,
+    last: Option<(Arc<str>, Arc<LogConfig>)>,
 }
 
 impl ReplicaManager {
@@ -358,7 +358,7 @@ impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
             Some((topic, config)) if *topic == name.topic => Arc::clone(config),
             _ => {
                 let config = self.partitions.settings.topic(&self.image, &name.topic).log;
-                self.last = Some((name.topic.clone(), Arc::clone(&config)));
+                self.last = Some((Arc::clone(&name.topic), Arc::clone(&config)));
                 config
             }
         }

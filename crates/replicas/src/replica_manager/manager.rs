@@ -7,10 +7,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ottla_log::{JournalStats, Listing, LogConfig, LogDirectory, TopicPartition};
+use ottla_ids::NodeId;
+use ottla_log::{JournalStats, Listing, LogConfig, LogDirectory};
 use ottla_metadata::MetadataImage;
 use ottla_supervision::JobMonitor;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 use ottla_world::{Clock, Disk, Random};
 use parking_lot::Mutex;
 
@@ -208,7 +209,7 @@ impl ReplicaManager {
 
     /// Returns this broker's ID.
     #[must_use]
-    pub fn broker_id(&self) -> i32 {
+    pub fn broker_id(&self) -> NodeId {
         self.cluster.broker_id
     }
 

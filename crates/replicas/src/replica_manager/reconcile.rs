@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use ottla_log::{Log, TopicPartition};
+use ottla_log::Log;
 use ottla_metadata::{
     Changes, ConfigResource, LeaderRecovery, MetadataImage, PartitionImage, ResourceType,
     TopicChangeKind, TopicImage,
 };
-use ottla_wire::Uuid;
+use ottla_wire::{TopicPartition, Uuid};
 
 use super::creation::{Creating, SYNCHRONOUS_CREATIONS_MAX};
 use super::deletion::Unclaimed;
@@ -174,7 +174,7 @@ impl ReplicaManager {
         replica: ReplicaState,
         now_ms: i64,
     ) {
-        let name = TopicPartition::new(&*topic.name, index);
+        let name = TopicPartition::new(Arc::clone(&topic.name), index);
         match replica {
             ReplicaState::Absent => return,
             ReplicaState::Planned => {}
@@ -226,7 +226,7 @@ impl ReplicaManager {
         settings: &Arc<TopicSettings>,
         target: Target<'_>,
     ) -> ReplicaState {
-        let name = TopicPartition::new(&*topic.name, index);
+        let name = TopicPartition::new(Arc::clone(&topic.name), index);
         if self.claim_failed(&name, topic.id) {
             return ReplicaState::Offline;
         }
@@ -380,7 +380,7 @@ impl ReplicaManager {
         let leader_epoch = image.leader_epoch;
         match partition.assign(assignment) {
             Ok(()) => {
-                tracing::debug!(%topic, partition = index, leader, leader_epoch, "assigned");
+                tracing::debug!(%topic, partition = index, leader = leader.0, leader_epoch = leader_epoch.0, "assigned");
                 if let Some(fetchers) = self.fetchers.get() {
                     fetchers.follow(partition, leader, leader_epoch);
                 }

@@ -3,9 +3,9 @@
 //! # Layout
 //! - `step`: chooses a step
 //! - `produce`: appends by clients and followers
-//! - `journal`: write-ahead log commits
+//! - `wal`: write-ahead log commits
 //! - `upkeep`: all other steps
-mod journal;
 mod produce;
 mod step;
 mod upkeep;
+mod wal;

@@ -33,7 +33,7 @@ impl Simulation {
             let is_forgotten =
                 has_expired || client.last.is_none_or(|last| last < history.log_start_furthest);
             if client.open.is_none() && (is_forgotten || self.dice.one_in(12)) {
-                client.epoch += 1;
+                client.epoch = client.epoch.next();
                 client.next_sequence = 0;
             }
             let base_sequence = client.next_sequence;
@@ -57,8 +57,8 @@ impl Simulation {
         let is_commit = *history.decided.entry((id, first_offset)).or_insert(commits);
         let marker = EndTransactionMarker { is_commit, coordinator_epoch: 3 };
         // KIP-890: a marker may bump the producer's epoch.
-        let epoch = client.epoch + i16::from(self.dice.one_in(2));
-        let bytes = marker.batch(id, epoch, now_ms).unwrap_or_else(|_| BytesMut::new()).freeze();
+        let epoch = if self.dice.one_in(2) { client.epoch.next() } else { client.epoch };
+        let bytes = marker.batch(id, epoch.0, now_ms).unwrap_or_else(|_| BytesMut::new()).freeze();
         let offset = history.end;
         let batch = Batch {
             base_offset: offset,

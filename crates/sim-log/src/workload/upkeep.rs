@@ -270,7 +270,7 @@ impl Simulation {
     pub(super) fn lead(&mut self, index: usize) -> Result<(), Interruption> {
         let more = self.dice.between(1, 4) as i32;
         let (log, history) = self.open(index)?;
-        history.leader_epoch += more;
+        history.leader_epoch.0 += more;
         let assigned = log.assign_epoch_start(history.leader_epoch);
         assigned.map_err(|error| self.fault("a new epoch", &error))
     }

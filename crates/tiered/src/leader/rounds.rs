@@ -1,6 +1,7 @@
 //! The periodic rounds in which a partition leader copies and expires segments.
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::{AppendError, ClosedSegment, Log};
 
 use super::decisions::{is_due, retained_from};
@@ -23,7 +24,7 @@ const ROUND_SEGMENTS_MAX: usize = 16;
 pub struct Leader {
     storage: Arc<RemoteStorage>,
     partition: PartitionId,
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     deleter: Deleter,
     /// Whether the catalog has all events from earlier leaders and no append by this leader has an
     /// unknown outcome.
@@ -66,7 +67,11 @@ impl Leader {
     /// Creates the state for a replica that leads in `leader_epoch`. The log must already be in
     /// that epoch.
     #[must_use]
-    pub fn new(storage: Arc<RemoteStorage>, partition: PartitionId, leader_epoch: i32) -> Self {
+    pub fn new(
+        storage: Arc<RemoteStorage>,
+        partition: PartitionId,
+        leader_epoch: LeaderEpoch,
+    ) -> Self {
         let deleter = Deleter::new(Arc::clone(&storage), partition.clone(), leader_epoch);
         Self {
             storage,

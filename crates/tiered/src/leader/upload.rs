@@ -2,6 +2,7 @@
 //! `CopyFinished` event.
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::ClosedSegment;
 use ottla_object_store::{StoreError, Upload};
 use ottla_wire::Uuid;
@@ -28,7 +29,7 @@ impl<'a> SegmentCopy<'a> {
     pub(super) fn new(
         storage: &'a RemoteStorage,
         partition: &'a PartitionId,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         closed: ClosedSegment,
     ) -> Self {
         let mut id = [0; 16];

@@ -1,6 +1,7 @@
 //! A node's in-memory catalog of the remote segments of all partitions.
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_ids::LeaderEpoch;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
@@ -8,7 +9,7 @@ use super::{Event, PartitionId, RemoteSegment, SegmentIndex, SegmentState};
 
 /// The leader epoch used when deleting a deleted topic's segments. No leader can have a higher
 /// epoch.
-pub(crate) const LAST_EPOCH: i32 = i32::MAX;
+pub(crate) const LAST_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX);
 
 /// The materialized state of `__remote_log_metadata`. A single consumer of all its partitions
 /// updates it, and rounds and reads share it.

@@ -4,6 +4,7 @@
 //! a deletion applies only to an unfinished copy. This lets every reader of the topic consistently
 //! ignore deletions by a deposed leader.
 use bytes::{BufMut, Bytes};
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::EpochStart;
 use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::{
@@ -25,7 +26,7 @@ const WRITER_TAG: u32 = 0x4f74;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     pub partition: PartitionId,
-    pub broker_id: i32,
+    pub broker_id: NodeId,
     pub timestamp_ms: i64,
     pub change: Change,
     /// `None` in records written by Apache Kafka.
@@ -44,7 +45,7 @@ pub enum Change {
 /// The leader that wrote an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Writer {
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// If set, the deletion is ignored when the copy has finished in the meantime.
     pub spares_finished: bool,
 }
@@ -82,7 +83,7 @@ impl Event {
 
     fn added_record(&self, segment: &RemoteSegment) -> RemoteLogSegmentMetadataRecord {
         let epoch = |epoch: &EpochStart| added::SegmentLeaderEpochEntry {
-            leader_epoch: epoch.leader_epoch,
+            leader_epoch: epoch.leader_epoch.0,
             offset: epoch.start_offset,
             ..Default::default()
         };
@@ -94,7 +95,7 @@ impl Event {
             remote_log_segment_id: id,
             start_offset: segment.start_offset,
             end_offset: segment.end_offset,
-            broker_id: self.broker_id,
+            broker_id: self.broker_id.0,
             max_timestamp_ms: segment.max_timestamp_ms,
             event_timestamp_ms: self.timestamp_ms,
             segment_leader_epochs: segment.leader_epochs.iter().map(epoch).collect(),
@@ -117,7 +118,7 @@ impl Event {
             self.partition.clone();
         RemoteLogSegmentMetadataUpdateRecord {
             remote_log_segment_id: id,
-            broker_id: self.broker_id,
+            broker_id: self.broker_id.0,
             event_timestamp_ms: self.timestamp_ms,
             custom_metadata: None,
             remote_log_segment_state: state as i8,
@@ -139,7 +140,7 @@ impl Event {
         }
         let mut leader_epochs: Vec<EpochStart> = (record.segment_leader_epochs.iter())
             .map(|epoch| EpochStart {
-                leader_epoch: epoch.leader_epoch,
+                leader_epoch: LeaderEpoch(epoch.leader_epoch),
                 start_offset: epoch.offset,
             })
             .collect();
@@ -151,7 +152,7 @@ impl Event {
                 partition: topic.partition,
                 topic: topic.name,
             },
-            broker_id: record.broker_id,
+            broker_id: NodeId(record.broker_id),
             timestamp_ms: record.event_timestamp_ms,
             change: Change::Added(RemoteSegment {
                 id: record.remote_log_segment_id.id,
@@ -177,7 +178,7 @@ impl Event {
                 partition: topic.partition,
                 topic: topic.name,
             },
-            broker_id: record.broker_id,
+            broker_id: NodeId(record.broker_id),
             timestamp_ms: record.event_timestamp_ms,
             change: Change::Updated { segment_id: record.remote_log_segment_id.id, state },
             writer: Writer::among(&record.unknown_tagged_fields),
@@ -188,7 +189,7 @@ impl Event {
 impl Writer {
     fn field(&self) -> RawTaggedField {
         let mut data = Vec::new();
-        data.put_i32(self.leader_epoch);
+        data.put_i32(self.leader_epoch.0);
         data.put_u8(u8::from(self.spares_finished));
         RawTaggedField { tag: WRITER_TAG, data: data.into() }
     }
@@ -197,7 +198,7 @@ impl Writer {
         let field = fields.iter().find(|field| field.tag == WRITER_TAG)?;
         let (epoch, rest) = field.data.split_first_chunk()?;
         Some(Writer {
-            leader_epoch: i32::from_be_bytes(*epoch),
+            leader_epoch: LeaderEpoch(i32::from_be_bytes(*epoch)),
             spares_finished: *rest.first()? != 0,
         })
     }

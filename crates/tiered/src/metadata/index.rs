@@ -2,6 +2,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
 use ottla_wire::Uuid;
 
 use super::{Change, Event, RemoteSegment, SegmentState};
@@ -28,7 +29,7 @@ pub(crate) struct SegmentIndex {
     /// Largest distance between the first and the last offset of a segment.
     span_max: i64,
     /// Largest leader epoch among the writers.
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
 }
 
 impl SegmentIndex {
@@ -84,7 +85,7 @@ impl SegmentIndex {
         Ok(())
     }
 
-    pub(crate) fn leader_epoch(&self) -> i32 {
+    pub(crate) fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
     }
 

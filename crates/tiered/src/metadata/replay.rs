@@ -1,4 +1,5 @@
 //! Generates the minimal events that rebuild an index, for snapshots. Performs no I/O.
+use ottla_ids::NodeId;
 use ottla_wire::Uuid;
 
 use super::{Change, Event, PartitionId, SegmentIndex, SegmentState, Writer};
@@ -8,7 +9,7 @@ pub(super) fn events_of(partition: &PartitionId, index: &SegmentIndex) -> Vec<Ev
     let writer = Some(Writer { leader_epoch: index.leader_epoch(), spares_finished: false });
     let event = |timestamp_ms, change| Event {
         partition: partition.clone(),
-        broker_id: -1,
+        broker_id: NodeId::NONE,
         timestamp_ms,
         change,
         writer,

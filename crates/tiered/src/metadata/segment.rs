@@ -1,9 +1,10 @@
 //! A remote segment, its partition and its states. Performs no I/O.
 use std::fmt;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::EpochStart;
-use ottla_wire::Uuid;
 use ottla_wire::murmur2::partition_for_key;
+use ottla_wire::{TopicIdPartition, Uuid};
 
 /// A topic partition with its topic ID. The ID identifies the segments, and the name is part of
 /// their object keys.
@@ -15,6 +16,12 @@ pub struct PartitionId {
 }
 
 impl PartitionId {
+    /// Returns the topic ID and partition index, without the topic name.
+    #[must_use]
+    pub fn key(&self) -> TopicIdPartition {
+        TopicIdPartition::new(self.topic_id, self.partition)
+    }
+
     /// Returns the `__remote_log_metadata` partition that holds this partition's events.
     /// `partition_count` must be at least 1.
     #[must_use]
@@ -82,7 +89,7 @@ impl RemoteSegment {
         self.end_offset.saturating_add(1)
     }
 
-    pub(crate) fn last_epoch(&self) -> i32 {
-        self.leader_epochs.last().map_or(-1, |last| last.leader_epoch)
+    pub(crate) fn last_epoch(&self) -> LeaderEpoch {
+        self.leader_epochs.last().map_or(LeaderEpoch::NONE, |last| last.leader_epoch)
     }
 }

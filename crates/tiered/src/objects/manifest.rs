@@ -1,6 +1,7 @@
 //! The `.rsm-manifest` object, a JSON document that describes how the records are chunked and where
 //! each index is in `.indexes`.
 use bytes::Bytes;
+use ottla_ids::NodeId;
 use ottla_java::json::Json;
 use ottla_log::{EpochStart, SegmentIndexes};
 use ottla_wire::Uuid;
@@ -67,7 +68,7 @@ pub(crate) fn pack(
     partition: &PartitionId,
     segment: &RemoteSegment,
     indexes: &SegmentIndexes,
-    broker_id: i32,
+    broker_id: NodeId,
     now_ms: i64,
 ) -> (Bytes, Bytes) {
     let SegmentIndexes { offset, time, producer_snapshot, leader_epochs, transaction } = indexes;
@@ -132,7 +133,12 @@ pub(crate) fn described(manifest: &[u8], id: Uuid) -> Result<RemoteSegment, Stri
 }
 
 /// Builds the segment metadata, which the plugin writes but never reads.
-fn describe(partition: &PartitionId, segment: &RemoteSegment, broker_id: i32, now_ms: i64) -> Json {
+fn describe(
+    partition: &PartitionId,
+    segment: &RemoteSegment,
+    broker_id: NodeId,
+    now_ms: i64,
+) -> Json {
     let name = Json::object([
         ("topic", Json::from(partition.topic.as_str())),
         ("partition", Json::Integer(partition.partition.into())),
@@ -150,7 +156,7 @@ fn describe(partition: &PartitionId, segment: &RemoteSegment, broker_id: i32, no
         ("startOffset", Json::Integer(segment.start_offset)),
         ("endOffset", Json::Integer(segment.end_offset)),
         ("maxTimestampMs", Json::Integer(segment.max_timestamp_ms)),
-        ("brokerId", Json::Integer(broker_id.into())),
+        ("brokerId", Json::Integer(broker_id.0.into())),
         ("eventTimestampMs", Json::Integer(now_ms)),
         ("segmentLeaderEpochs", Json::object(epochs)),
     ])

@@ -1,4 +1,5 @@
 //! Looks up offsets by timestamp across remote and local records.
+use ottla_ids::LeaderEpoch;
 use ottla_log::{Log, TimestampOffset};
 use ottla_wire::records::BatchView;
 
@@ -96,7 +97,7 @@ impl RemoteStorage {
             };
             if is_larger(largest, header.max_timestamp) {
                 let bytes = cursor.peek(header.size()).await?;
-                let leader_epoch = header.partition_leader_epoch;
+                let leader_epoch = LeaderEpoch(header.partition_leader_epoch);
                 let note = |offset, timestamp| {
                     if offset >= piece.offsets.start && is_larger(largest, timestamp) {
                         largest = Some(TimestampOffset { timestamp, offset, leader_epoch });
@@ -134,7 +135,7 @@ impl RemoteStorage {
                     return Ok(Some(TimestampOffset {
                         timestamp,
                         offset,
-                        leader_epoch: header.partition_leader_epoch,
+                        leader_epoch: LeaderEpoch(header.partition_leader_epoch),
                     }));
                 }
             }

@@ -2,6 +2,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{BufMut, Bytes};
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{EpochStart, Isolation};
 use ottla_object_store::ObjectStore;
 use ottla_tiered::{Change, Event, PartitionId, RemoteSegment, SegmentState, Writer};
@@ -31,7 +32,10 @@ fn events_have_kafkas_bytes() {
         end_offset: 299,
         max_timestamp_ms: 5,
         leader_epochs: [(0, 100), (2, 200)]
-            .map(|(leader_epoch, start_offset)| EpochStart { leader_epoch, start_offset })
+            .map(|(leader_epoch, start_offset)| EpochStart {
+                leader_epoch: LeaderEpoch(leader_epoch),
+                start_offset,
+            })
             .to_vec(),
         bytes: 4096,
         is_transaction_index_empty: true,
@@ -50,10 +54,15 @@ fn events_have_kafkas_bytes() {
              00030000000000000009000100",
         ),
     ] {
-        let mut event =
-            Event { partition: topic(), broker_id: 3, timestamp_ms: 9, change, writer: None };
+        let mut event = Event {
+            partition: topic(),
+            broker_id: NodeId(3),
+            timestamp_ms: 9,
+            change,
+            writer: None,
+        };
         assert_eq!(hexadecimal(&event.encode().unwrap()), expected);
-        for writer in [None, Some(Writer { leader_epoch: 7, spares_finished: true })] {
+        for writer in [None, Some(Writer { leader_epoch: LeaderEpoch(7), spares_finished: true })] {
             event.writer = writer;
             let bytes = event.encode().unwrap();
             assert_eq!(Event::decode(&bytes), Ok(Some(event.clone())));

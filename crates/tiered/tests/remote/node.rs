@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{
     AppendError, AppendOrigin, Isolation, LeaderAppend, Log, LogConfig, OpenLog, ReadOptions,
     Tiering, Verification,
@@ -94,7 +95,7 @@ impl Observer for Unlimited {
 pub struct Replica {
     pub log: Log,
     /// The latest leader epoch known to this replica.
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
     /// The log start offsets that rounds have set.
     pub raised: Vec<Raised>,
 }
@@ -102,14 +103,14 @@ pub struct Replica {
 /// The state of a log right after a round advanced its log start offset.
 pub struct Raised {
     pub offsets: ottla_log::Offsets,
-    pub latest_epoch: Option<i32>,
+    pub latest_epoch: Option<LeaderEpoch>,
 }
 
 /// Access to a replica within one leader epoch.
 #[derive(Clone)]
 pub struct Handle {
     replica: Arc<Mutex<Replica>>,
-    epoch: i32,
+    epoch: LeaderEpoch,
 }
 
 impl LockedLog for Handle {
@@ -190,10 +191,11 @@ impl Node {
             observer: Arc::new(Unlimited),
             clock: Arc::new(world.clone()),
             random: world.random.clone(),
-            broker_id: 1,
+            broker_id: NodeId(1),
         };
         let storage = Arc::new(RemoteStorage::simulated(parts, 300));
-        let replica = Arc::new(Mutex::new(Replica { log, epoch: -1, raised: Vec::new() }));
+        let replica =
+            Arc::new(Mutex::new(Replica { log, epoch: LeaderEpoch::NONE, raised: Vec::new() }));
         Self { world, disk, replica, storage, feed, checkpoint, tiering }
     }
 
@@ -205,7 +207,7 @@ impl Node {
         Handle { replica: Arc::clone(&self.replica), epoch: self.replica.lock().epoch }
     }
 
-    pub fn lead(&self, epoch: i32) -> Leader {
+    pub fn lead(&self, epoch: LeaderEpoch) -> Leader {
         self.replica.lock().epoch = epoch;
         self.log(|log| log.assign_epoch_start(epoch)).unwrap();
         Leader::new(Arc::clone(&self.storage), partition(), epoch)

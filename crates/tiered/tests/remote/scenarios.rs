@@ -2,6 +2,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{AppendOrigin, Isolation, LogConfig, TablePosition, Tiering};
 use ottla_object_store::{Faults, ObjectStore};
 use ottla_tiered::{Change, Error, Event, Leader, SegmentState, Writer};
@@ -22,7 +23,7 @@ pub fn nothing_local() -> Tiering {
 /// Returns a leader in epoch 0 with offsets 0 to 13 in three closed segments and an active segment.
 pub fn leader_with(world: &World, config: LogConfig, tiering: Tiering) -> (Node, Leader) {
     let node = Node::new(world, 1, config, tiering);
-    let leader = node.lead(0);
+    let leader = node.lead(LeaderEpoch(0));
     produce(&node, 14);
     (node, leader)
 }
@@ -72,7 +73,7 @@ async fn size_retention_counts_records_once_that_are_remote_and_local() {
     assert_eq!(round(&node, &mut leader).await, (4, 4));
     node.disk.kill();
     node.restart();
-    let mut leader = node.lead(1);
+    let mut leader = node.lead(LeaderEpoch(1));
     node.log(|log| log.update_high_watermark(i64::MAX)).unwrap();
     assert_eq!(round(&node, &mut leader).await, (4, 4));
     let status = leader.status(&node.handle()).unwrap();
@@ -154,7 +155,7 @@ async fn deletion_is_ignored_from_a_deposed_leader_and_for_a_copy_that_has_finis
     let world = World::new(1);
     let (node, mut deposed) = leader_with(&world, config(400), Tiering::default());
     deposed.seed(&node.handle()).await.unwrap();
-    round(&node, &mut node.lead(1)).await;
+    round(&node, &mut node.lead(LeaderEpoch(1))).await;
     assert!(matches!(deposed.expire(&node.handle()).await, Err(Error::Over)));
     let segment_id = node.feed.catalogue.segments(&partition())[0].0.id;
     for (leader_epoch, spares_finished, expected) in [
@@ -163,9 +164,14 @@ async fn deletion_is_ignored_from_a_deposed_leader_and_for_a_copy_that_has_finis
         (1, false, SegmentState::DeleteStarted),
     ] {
         let change = Change::Updated { segment_id, state: SegmentState::DeleteStarted };
-        let writer = Some(Writer { leader_epoch, spares_finished });
-        let event =
-            Event { partition: partition(), broker_id: 2, timestamp_ms: BEGUN_MS, change, writer };
+        let writer = Some(Writer { leader_epoch: LeaderEpoch(leader_epoch), spares_finished });
+        let event = Event {
+            partition: partition(),
+            broker_id: NodeId(2),
+            timestamp_ms: BEGUN_MS,
+            change,
+            writer,
+        };
         world.topic.records.lock().push(event.encode().unwrap());
         assert_eq!(states(&node)[0], expected, "{writer:?}");
     }
@@ -196,7 +202,7 @@ async fn topic_without_copying_is_read_and_without_tiering_is_deleted() {
 async fn lost_epochs_and_checkpoints_are_restored_from_the_store() {
     let world = World::new(1);
     let (mut node, _) = leader_with(&world, config(400), nothing_local());
-    let mut leader = node.lead(1);
+    let mut leader = node.lead(LeaderEpoch(1));
     produce(&node, 8);
     assert_eq!(round(&node, &mut leader).await, (0, 20));
     for _ in 0..2 {
@@ -205,9 +211,9 @@ async fn lost_epochs_and_checkpoints_are_restored_from_the_store() {
         node.restart();
         node.restart();
     }
-    assert_eq!(round(&node, &mut node.lead(2)).await, (0, 20));
+    assert_eq!(round(&node, &mut node.lead(LeaderEpoch(2))).await, (0, 20));
     assert_eq!(offsets_from(&node, 0).await, Vec::from_iter(0..20));
-    assert_eq!(node.log(|log| log.epoch_for_offset(13)), Some(0));
+    assert_eq!(node.log(|log| log.epoch_for_offset(13)), Some(LeaderEpoch(0)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -216,7 +222,7 @@ async fn records_that_a_lost_checkpoint_brings_back_are_copied() {
     node.log(|log| log.increment_log_start_offset(14)).unwrap();
     node.disk.kill();
     node.restart();
-    let mut leader = node.lead(1);
+    let mut leader = node.lead(LeaderEpoch(1));
     node.log(|log| log.update_high_watermark(14)).unwrap();
     assert_eq!(round(&node, &mut leader).await, (0, 12));
 }
@@ -281,7 +287,7 @@ fn lose_events(node: &mut Node, lost: std::ops::Range<usize>) -> Leader {
     node.disk.kill();
     node.restart();
     node.feed.read_to_end();
-    let leader = node.lead(1);
+    let leader = node.lead(LeaderEpoch(1));
     node.log(|log| log.update_high_watermark(i64::MAX)).unwrap();
     leader
 }

@@ -37,7 +37,8 @@ pub struct Feed {
 
 impl Feed {
     pub fn read_to_end(&self) {
-        let (records, mut applied) = (self.topic.records.lock(), self.applied.lock());
+        let records = self.topic.records.lock();
+        let mut applied = self.applied.lock();
         for record in &records[*applied..] {
             self.catalogue.apply(&Event::decode(record).unwrap().unwrap());
         }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_diskless::{Error, SWEEP_GRACE};
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_object_store::{Faults, ObjectStore};
 
 use super::{acknowledged, broker, journal_one, produce, rebuilt, take_over};
@@ -85,7 +86,7 @@ async fn a_leader_that_slept_through_the_life_of_its_fence_acknowledges_nothing(
     let _leader = take_over(&second, 0, 1).await;
     pass(25 * HOUR).await;
     let topics = [(partition(0).topic_id, true)].into();
-    let brokers = [(2, 2)].into();
+    let brokers = [(NodeId(2), BrokerEpoch(2))].into();
     world.log_store().sweep(&View { offset: 10, topics, brokers }, SWEEP_GRACE).await.unwrap();
     assert_eq!(world.keys("wal/1/"), [""; 0]);
     journal_one(&first, 0).await;
@@ -115,7 +116,7 @@ async fn a_store_without_conditional_writes_is_refused() {
     let world = World::new(1, &[Kind::Plain], 1000);
     let node = broker(&world, 1);
     node.link.ignores_conditions.store(true, Ordering::Relaxed);
-    let (mut leader, _) = node.lead(0, 0, 10, true);
+    let (mut leader, _) = node.lead(0, LeaderEpoch(0), 10, true);
     assert!(matches!(leader.take_over().await, Err(Error::Unconditional { .. })));
     assert!(matches!(leader.claim().await, Err(Error::Unconditional { .. })));
     assert_eq!(world.keys("snapshots/"), [""; 0]);

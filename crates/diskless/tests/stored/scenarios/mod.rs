@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_diskless::{JournalId, Leader};
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::Log;
 use ottla_object_store::ObjectStore;
 
@@ -26,19 +27,22 @@ const PRODUCER: i64 = 1;
 
 /// A broker on an empty disk, whose epoch is its id.
 fn broker(world: &World, node_id: i32) -> Node {
-    Node::new(world, JournalId { node_id, broker_epoch: node_id.into() })
+    Node::new(
+        world,
+        JournalId { node_id: NodeId(node_id), broker_epoch: BrokerEpoch(node_id.into()) },
+    )
 }
 
 /// Creates a leader that is not diskless.
 fn lead(node: &Node, epoch: i32) -> Leader<Handle> {
-    let (leader, handle) = node.lead(0, epoch, 10, false);
+    let (leader, handle) = node.lead(0, LeaderEpoch(epoch), 10, false);
     handle.serve();
     leader
 }
 
 /// A diskless leader whose log was checked against the history.
 async fn take_over(node: &Node, index: usize, epoch: i32) -> (Leader<Handle>, Arc<Handle>) {
-    let (mut leader, handle) = node.lead(index, epoch, 10, true);
+    let (mut leader, handle) = node.lead(index, LeaderEpoch(epoch), 10, true);
     leader.take_over().await.unwrap();
     handle.serve();
     (leader, handle)

@@ -1,5 +1,6 @@
 //! Tests of pieces and the manifest chain.
 use ottla_diskless::Error;
+use ottla_ids::{BrokerEpoch, LeaderEpoch};
 
 use super::{PRODUCER, broker, damage, journal_one, lead, produce, rebuilt, take_over};
 use crate::node::{Kind, World, partition};
@@ -65,7 +66,7 @@ async fn a_key_whose_tombstone_was_cleaned_between_two_snapshots_stays_deleted()
             node.maintain(0);
         }
         if is_claim {
-            node.lead(0, 1, 10, true).0.claim().await.unwrap();
+            node.lead(0, LeaderEpoch(1), 10, true).0.claim().await.unwrap();
         } else {
             leader.snapshot().await.unwrap();
         }
@@ -91,7 +92,7 @@ async fn a_producer_whose_batches_have_expired_is_known_to_the_next_leader() {
     // Without a checkpoint, recovery rebuilds producer state only from the batches.
     journal_one(&second, 0).await;
     second.disk.kill();
-    let third = second.restart(5);
+    let third = second.restart(BrokerEpoch(5));
     take_over(&third, 0, 2).await;
     assert_eq!(third.log(0, |log| log.active_producers())[1..], expected[1..]);
 }
@@ -107,7 +108,10 @@ async fn a_former_leader_stops_although_its_next_number_is_free_again() {
         lead(&second, epoch).snapshot().await.unwrap();
     }
     produce(&first, 0, 0, 1);
-    assert!(matches!(former.snapshot().await, Err(Error::Superseded { leader_epoch: 3 })));
+    assert!(matches!(
+        former.snapshot().await,
+        Err(Error::Superseded { leader_epoch: LeaderEpoch(3) })
+    ));
     assert_eq!(rebuilt(&world, 0).await.log_end_offset(), 0);
 }
 

@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_diskless::{LogStore, Parts, SWEEP_GRACE};
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_object_store::ObjectStore;
 
 use super::{broker, journal_one, lead, produce, rebuilt, take_over};
@@ -80,7 +81,8 @@ async fn a_dead_journal_stays_while_it_is_claimed_and_its_fence_a_day_longer() {
     let left = ["wal/1/1/00000000000000000001", "wal/1/1/start-00000000000000000001"];
     assert_eq!(world.keys("wal/1/"), left);
     pass(25 * HOUR).await;
-    swept(&world, View { brokers: [(1, 1)].into(), ..view(11, Some(true)) }).await;
+    swept(&world, View { brokers: [(NodeId(1), BrokerEpoch(1))].into(), ..view(11, Some(true)) })
+        .await;
     assert_eq!(world.keys("wal/1/"), left);
     swept(&world, view(11, Some(true))).await;
     assert_eq!(world.keys("wal/1/"), [""; 0]);
@@ -94,7 +96,10 @@ async fn records_of_a_registered_broker_that_never_returns_are_deleted() {
     let _former = take_over(&first, 0, 0).await;
     journal_one(&first, 0).await;
     let _leader = take_over(&second, 0, 1).await;
-    let registered = || View { brokers: [(1, 1), (2, 2)].into(), ..view(11, Some(true)) };
+    let registered = || View {
+        brokers: [(NodeId(1), BrokerEpoch(1)), (NodeId(2), BrokerEpoch(2))].into(),
+        ..view(11, Some(true))
+    };
     assert_eq!(swept(&world, registered()).await, 0, "the grace is not over");
     pass(2 * HOUR).await;
     swept(&world, registered()).await;
@@ -138,7 +143,7 @@ async fn lost_object_with_the_last_records_of_a_partition_is_reported_until_it_i
     store.rebuild(&partition(0), &mut log).await.unwrap();
     assert_eq!(log.log_end_offset(), 1);
     assert_eq!(store.missing_journal_object(&partition(0)), Some(world.store.url(lost)));
-    let (mut leader, _handle) = second.lead(0, 1, 10, true);
+    let (mut leader, _handle) = second.lead(0, LeaderEpoch(1), 10, true);
     let error = leader.take_over().await.unwrap_err();
     assert!(error.to_string().contains(lost), "{error}");
 

@@ -3,6 +3,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_diskless::{Error, JournalId};
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_object_store::{Faults, ObjectStore};
 
 use super::{PRODUCER, acknowledged, broker, damage, journal_one, lead, produce, take_over};
@@ -24,8 +25,11 @@ async fn fencing_stops_acknowledgments_only_for_the_fenced_partition() {
     first.journal.upload().await.unwrap();
     assert!(*handle.is_fenced.lock());
     assert_eq!((acknowledged(&world, 0), acknowledged(&world, 1)), (1, 1));
-    assert!(matches!(former.snapshot().await, Err(Error::Superseded { leader_epoch: 1 })));
-    assert_eq!(world.log_store().claimed_epoch(&partition(0)).await.unwrap(), Some(1));
+    assert!(matches!(
+        former.snapshot().await,
+        Err(Error::Superseded { leader_epoch: LeaderEpoch(1) })
+    ));
+    assert_eq!(world.log_store().claimed_epoch(&partition(0)).await.unwrap(), Some(LeaderEpoch(1)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -91,7 +95,8 @@ async fn the_partitions_of_a_dead_broker_share_one_fence_and_its_indexes() {
     }
     let objects = world.keys("wal/1/").len();
     let requests = world.store.requests();
-    let mut leaders = Vec::from_iter((0..PARTITIONS).map(|index| second.lead(index, 1, 10, true)));
+    let mut leaders =
+        Vec::from_iter((0..PARTITIONS).map(|index| second.lead(index, LeaderEpoch(1), 10, true)));
     leaders.iter_mut().for_each(|(leader, _)| leader.expect_take_over());
     for (leader, handle) in &mut leaders {
         leader.take_over().await.unwrap();
@@ -144,7 +149,7 @@ async fn a_compacted_log_has_all_records_after_a_loss_of_power() {
         (0..30).for_each(|key| produce(&node, 0, key, 1));
         node.journal.upload().await.unwrap();
         node.disk.crash();
-        let node = node.restart(5);
+        let node = node.restart(BrokerEpoch(5));
         take_over(&node, 0, 1).await;
         assert_eq!(node.log(0, |log| batches_of(log, 0..30)).unwrap().len(), 30, "seed {seed}");
     }
@@ -163,7 +168,7 @@ async fn records_that_the_disk_alone_has_acknowledged_outlast_a_take_over_of_a_c
     drop((former, lead(&node, 1)));
     node.maintain(0);
     node.disk.kill();
-    take_over(&node.restart(5), 0, 2).await;
+    take_over(&node.restart(BrokerEpoch(5)), 0, 2).await;
     assert_eq!(acknowledged(&world, 0), 33);
 }
 
@@ -173,7 +178,7 @@ async fn a_broker_that_starts_again_in_the_same_leader_epoch_fences_its_former_p
     let first = broker(&world, 1);
     let (_former, handle) = take_over(&first, 0, 0).await;
     journal_one(&first, 0).await;
-    let second = Node::new(&world, JournalId { node_id: 1, broker_epoch: 5 });
+    let second = Node::new(&world, JournalId { node_id: NodeId(1), broker_epoch: BrokerEpoch(5) });
     let _leader = take_over(&second, 0, 0).await;
     journal_one(&first, 0).await;
     assert!(*handle.is_fenced.lock());
@@ -211,7 +216,7 @@ async fn a_damaged_or_lost_object_stops_the_take_over_and_is_named() {
             Some(position) => damage(&world, &key, position).await,
             None => world.store.delete(&key).await.unwrap(),
         }
-        let (mut leader, handle) = second.lead(0, 1, 10, true);
+        let (mut leader, handle) = second.lead(0, LeaderEpoch(1), 10, true);
         let error = leader.take_over().await.unwrap_err();
         assert!(
             matches!(&error, Error::Unreadable { url, .. } if url.contains("wal/1/1/")),
@@ -232,9 +237,9 @@ async fn a_log_that_ends_within_the_claimed_epoch_keeps_the_start_of_that_epoch(
     journal_one(&first, 0).await;
     second.log(0, |log| {
         let fetched = first.log(0, |log| log.slices(0..1).unwrap()[0].read().unwrap());
-        log.append_as_follower(fetched, 0, 0).unwrap();
+        log.append_as_follower(fetched, LeaderEpoch(0), 0).unwrap();
     });
     journal_one(&first, 0).await;
     take_over(&second, 0, 1).await;
-    assert_eq!(second.log(0, |log| log.epoch_for_offset(0)), Some(0));
+    assert_eq!(second.log(0, |log| log.epoch_for_offset(0)), Some(LeaderEpoch(0)));
 }

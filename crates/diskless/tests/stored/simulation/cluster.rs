@@ -3,6 +3,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_diskless::{JournalId, SWEEP_GRACE};
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_object_store::Faults;
 use ottla_sim::Dice;
 use tokio::task::JoinHandle;
@@ -19,7 +20,7 @@ pub const BROKERS: usize = 3;
 pub struct Assignment {
     /// `None` while the partition's broker is unavailable.
     pub leader: Option<usize>,
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
     pub is_diskless: bool,
     pub wants_snapshots: bool,
     /// True if every acknowledged record is in object storage.
@@ -58,7 +59,7 @@ impl<'a> Cluster<'a> {
         });
         let assignment = |_| Assignment {
             leader: Some(0),
-            epoch: -1,
+            epoch: LeaderEpoch::NONE,
             is_diskless: !dice.one_in(4),
             wants_snapshots: true,
             is_in_store: false,
@@ -148,8 +149,9 @@ impl<'a> Cluster<'a> {
 
     fn register(&mut self, broker: usize) -> JournalId {
         let node_id = broker as i32;
-        let broker_epoch = self.publish(|view| _ = view.brokers.insert(node_id, view.offset));
-        JournalId { node_id, broker_epoch }
+        let broker_epoch =
+            self.publish(|view| _ = view.brokers.insert(NodeId(node_id), BrokerEpoch(view.offset)));
+        JournalId { node_id: NodeId(node_id), broker_epoch: BrokerEpoch(broker_epoch) }
     }
 
     fn start(&mut self, broker: usize) -> Process {
@@ -170,7 +172,7 @@ impl<'a> Cluster<'a> {
 
     /// Starts a partition's next epoch on its leader, which must have no task for the partition.
     pub fn appoint(&mut self, index: usize) {
-        self.assignments[index].epoch += 1;
+        self.assignments[index].epoch = self.assignments[index].epoch.next();
         let Assignment { leader, epoch, is_diskless, wants_snapshots, needs_store, .. } =
             self.assignments[index];
         let offset = self.publish(|view| {
@@ -324,7 +326,7 @@ impl<'a> Cluster<'a> {
         }
         assignment.is_diskless = !assignment.is_diskless;
         assignment.is_in_store = false;
-        self.world.histories[index].lock().deleted_before = (0, assignment.epoch + 1);
+        self.world.histories[index].lock().deleted_before = (0, assignment.epoch.next());
         assignment.wants_snapshots = assignment.is_diskless || self.dice.one_in(2);
         self.appoint(index);
     }

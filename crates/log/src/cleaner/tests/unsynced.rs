@@ -126,7 +126,7 @@ fn emptied_marker_keeps_the_epoch() {
     disk.kill();
     let log = open(&disk, false, 0);
     let after = log.active_producers();
-    assert_eq!((after[0].producer_epoch, after[0].last_sequence), (1, -1));
+    assert_eq!((after[0].producer_epoch.0, after[0].last_sequence), (1, -1));
     assert_eq!(after.len(), before.len());
     assert_eq!(after[0].current_transaction_start_offset, -1);
 }
@@ -149,7 +149,7 @@ fn last_synced_batch_stays_while_a_later_one_is_unsynced() {
     assert_eq!(counts(&log)[..2], [(0, 0), (1, 1)], "emptied, and not gone");
     log.truncate_to(recovery_point, NOW).unwrap();
     let left = log.active_producers();
-    assert_eq!((left[0].producer_epoch, left[0].last_sequence), (0, 0));
+    assert_eq!((left[0].producer_epoch.0, left[0].last_sequence), (0, 0));
     // Once the later batches are on disk, the earlier batch is no longer needed.
     append(&mut log, AppendOrigin::Client, produced(0, 1, false, &[pair("b", Some("z"))]));
     compact(&mut log, None, NOW).expect("something to compact");

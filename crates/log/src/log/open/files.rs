@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
+use ottla_wire::TopicPartition;
 use ottla_world::Disk;
 
 use super::OpenLog;
@@ -11,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::log::Log;
 use crate::log::durability::{DOUBT_FILE, Doubt};
 use crate::log::truncate::finish_start_over;
-use crate::names::{CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, SWAP_SUFFIX, TopicPartition};
+use crate::names::{CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, SWAP_SUFFIX, parse_directory_name};
 use crate::segment::{Segment, SegmentLocation};
 
 /// A log whose files have been listed but not read. It reports the cost of recovery, so that short
@@ -153,7 +154,7 @@ impl UnopenedLog {
 
 fn partition_of(directory: &Path) -> Result<TopicPartition> {
     let name = directory.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    TopicPartition::from_directory_name(name)
+    parse_directory_name(name)
         .ok_or_else(|| Error::corrupt(directory, "its name is not <topic>-<partition>"))
 }
 

@@ -1,5 +1,6 @@
 //! Restores records from the write-ahead log (WAL) that are missing from the segments after a
 //! crash.
+use ottla_ids::LeaderEpoch;
 use ottla_wal::{LogPlan, PlannedAppend, Replay};
 use ottla_wire::records::{BatchView, BatchViews};
 
@@ -102,7 +103,7 @@ impl Log {
     /// records.
     fn lacks(&mut self, batch: &BatchView<'_>, synced_to: i64, now_ms: i64) -> Result<bool> {
         let offset = batch.base_offset;
-        let epoch = batch.partition_leader_epoch;
+        let epoch = LeaderEpoch(batch.partition_leader_epoch);
         if batch.last_offset() < self.first_base() {
             return Ok(false);
         }
@@ -124,7 +125,7 @@ impl Log {
 
     /// Returns true if contiguous batches cover `first..=last` and the last batch has
     /// `leader_epoch`.
-    fn has_batches(&self, first: i64, last: i64, leader_epoch: i32) -> Result<bool> {
+    fn has_batches(&self, first: i64, last: i64, leader_epoch: LeaderEpoch) -> Result<bool> {
         let base_offset = self.floor_base(first);
         let is_one_segment = base_offset == self.floor_base(last);
         Ok(is_one_segment

@@ -1,6 +1,7 @@
 //! Recovers a segment after a crash: keeps the valid batches, truncates a torn tail, and rebuilds
 //! the indexes.
-use ottla_wire::records::{BatchError, BatchView, NO_PARTITION_LEADER_EPOCH, is_old_message};
+use ottla_ids::LeaderEpoch;
+use ottla_wire::records::{BatchError, BatchView, is_old_message};
 
 use crate::append::transaction_marker;
 use crate::config::LogConfig;
@@ -95,9 +96,8 @@ impl Recovery<'_> {
         };
         let interval = u64::try_from(self.config.index_interval_bytes).unwrap_or(0);
         segment.note(&appended, interval)?;
-        let epoch = header.partition_leader_epoch;
-        let known =
-            self.epochs.latest().map_or(NO_PARTITION_LEADER_EPOCH, |latest| latest.leader_epoch);
+        let epoch = LeaderEpoch(header.partition_leader_epoch);
+        let known = self.epochs.latest().map_or(LeaderEpoch::NONE, |latest| latest.leader_epoch);
         if epoch > known {
             self.epochs.assign_unless_full(epoch, header.base_offset)?;
         }
@@ -115,9 +115,8 @@ impl Recovery<'_> {
     pub(super) fn read_epochs(epochs: &mut LeaderEpochs, segment: &Segment) -> Result<()> {
         let mut scan = Scan::headers(segment.records(), 0, segment.bytes());
         while let Some(located) = scan.next()? {
-            let epoch = located.header.partition_leader_epoch;
-            let known =
-                epochs.latest().map_or(NO_PARTITION_LEADER_EPOCH, |latest| latest.leader_epoch);
+            let epoch = LeaderEpoch(located.header.partition_leader_epoch);
+            let known = epochs.latest().map_or(LeaderEpoch::NONE, |latest| latest.leader_epoch);
             if epoch > known {
                 epochs.announce(epoch, located.header.base_offset);
             }

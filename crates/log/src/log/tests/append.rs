@@ -1,5 +1,6 @@
 //! Tests of appends: offsets, epochs, timestamps, codecs, producers and rejections.
 use bytes::{Bytes, BytesMut};
+use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{
     BatchBuilder, BatchMut, BatchOptions, Compression, CompressionType, HEADER_BYTES, TimestampType,
@@ -18,9 +19,9 @@ fn batches_get_offsets_and_the_leader_epoch() {
     assert_eq!(ranges(&log, 0), [(0, 1), (2, 2)]);
     let bytes = log.read(everything(2)).unwrap().slice.read().unwrap();
     assert_eq!(first_batch(&bytes).partition_leader_epoch, 3);
-    assert_eq!(log.latest_epoch(), Some(3));
-    assert_eq!(log.end_offset_for_epoch(0).unwrap().end_offset, 2);
-    assert_eq!(log.epoch_for_offset(1), Some(0));
+    assert_eq!(log.latest_epoch(), Some(LeaderEpoch(3)));
+    assert_eq!(log.end_offset_for_epoch(LeaderEpoch(0)).unwrap().end_offset, 2);
+    assert_eq!(log.epoch_for_offset(1), Some(LeaderEpoch(0)));
 }
 
 #[test]
@@ -220,7 +221,7 @@ fn sequences_of_a_producer() {
     let active = log.active_producers();
     assert_eq!(
         (active[1].producer_id, active[1].producer_epoch, active[1].last_sequence),
-        (77, 4, 100)
+        (77, ProducerEpoch(4), 100)
     );
 }
 
@@ -251,15 +252,15 @@ fn followers_take_offsets_as_given() {
     let bytes = leaders.read(everything(0)).unwrap().slice.read().unwrap();
     let mut follower = log_with(|_| {});
     let cut = bytes.slice(..bytes.len() - 10);
-    let appended = follower.append_as_follower(cut, 2, NOW).unwrap();
+    let appended = follower.append_as_follower(cut, LeaderEpoch(2), NOW).unwrap();
     assert_eq!((appended.base_offset, appended.last_offset, appended.record_count), (0, 7, 8));
-    assert_eq!(follower.latest_epoch(), Some(2));
+    assert_eq!(follower.latest_epoch(), Some(LeaderEpoch(2)));
     // Batches that the follower already has are rejected, and batches from a newer epoch are
     // dropped.
-    assert!(follower.append_as_follower(bytes.clone(), 2, NOW).is_err());
+    assert!(follower.append_as_follower(bytes.clone(), LeaderEpoch(2), NOW).is_err());
     let rest = leaders.read(everything(8)).unwrap().slice.read().unwrap();
-    assert_eq!(follower.append_as_follower(rest.clone(), 1, NOW).unwrap().bytes, 0);
-    follower.append_as_follower(rest, 2, NOW).unwrap();
+    assert_eq!(follower.append_as_follower(rest.clone(), LeaderEpoch(1), NOW).unwrap().bytes, 0);
+    follower.append_as_follower(rest, LeaderEpoch(2), NOW).unwrap();
     assert_eq!(ranges(&follower, 0), ranges(&leaders, 0));
 }
 
@@ -271,15 +272,15 @@ fn empty_follower_begins_with_the_batch_that_its_start_lies_in() {
     let bytes = leaders.read(everything(5)).unwrap().slice.read().unwrap();
     let mut follower = log_with(|_| {});
     follower.truncate_fully_and_start_at(5, NOW).unwrap();
-    let appended = follower.append_as_follower(bytes.clone(), 0, NOW).unwrap();
+    let appended = follower.append_as_follower(bytes.clone(), LeaderEpoch(0), NOW).unwrap();
     assert_eq!((appended.base_offset, appended.log_start_offset), (0, 5));
     assert_eq!((follower.log_start_offset(), follower.log_end_offset()), (5, 12));
     assert_eq!(ranges(&follower, 5), ranges(&leaders, 5));
     // The batch is rejected if the log is not empty or starts after the batch.
-    assert!(follower.append_as_follower(bytes.clone(), 0, NOW).is_err());
+    assert!(follower.append_as_follower(bytes.clone(), LeaderEpoch(0), NOW).is_err());
     let mut later = log_with(|_| {});
     later.truncate_fully_and_start_at(10, NOW).unwrap();
-    assert!(later.append_as_follower(bytes, 0, NOW).is_err());
+    assert!(later.append_as_follower(bytes, LeaderEpoch(0), NOW).is_err());
 }
 
 #[test]
@@ -290,7 +291,7 @@ fn follower_rolls_within_one_append() {
     }
     let bytes = leaders.read(everything(0)).unwrap().slice.read().unwrap();
     let mut follower = log_with(|config| config.segment_bytes = 600);
-    follower.append_as_follower(bytes, 0, NOW).unwrap();
+    follower.append_as_follower(bytes, LeaderEpoch(0), NOW).unwrap();
     assert!(follower.segment_count() > 3);
     assert_eq!(ranges(&follower, 0), ranges(&leaders, 0));
 }

@@ -100,7 +100,7 @@ fn check(log: &Log, model: &mut Model, seed: u64, life: i32) {
     for (base_offset, _) in &found {
         let epoch = log.epoch_for_offset(*base_offset);
         assert!(
-            epoch.is_some_and(|epoch| i64::from(epoch) <= base_offset / 50),
+            epoch.is_some_and(|epoch| i64::from(epoch.0) <= base_offset / 50),
             "{place}: epoch {epoch:?}"
         );
     }

@@ -1,4 +1,5 @@
 //! Tests of restarts after a process was killed and its writes may not have reached the disk.
+use ottla_ids::LeaderEpoch;
 use ottla_wire::Uuid;
 use ottla_world::OpenMode;
 use ottla_world::memory::{Faults, MemoryDisk};
@@ -91,8 +92,9 @@ fn records_of_failed_sync_are_written_again_after_kill() {
         assert_eq!(batches(&log), expected, "seed {seed}");
         assert_eq!(log.topic_id(), Some(topic_id), "seed {seed}");
         let epochs = |log: &Log| expected.iter().map(|(at, _)| log.epoch_for_offset(*at)).collect();
-        let found: Vec<Option<i32>> = epochs(&log);
-        let sent: Vec<Option<i32>> = expected.iter().map(|(_, epoch)| Some(*epoch)).collect();
+        let found: Vec<Option<LeaderEpoch>> = epochs(&log);
+        let sent: Vec<Option<LeaderEpoch>> =
+            expected.iter().map(|(_, epoch)| Some(LeaderEpoch(*epoch))).collect();
         assert_eq!(found, sent, "seed {seed}");
     }
 }

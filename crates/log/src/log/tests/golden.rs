@@ -1,6 +1,7 @@
 //! Tests that open a log written by Apache Kafka and reproduce it byte for byte.
 use std::path::PathBuf;
 
+use ottla_ids::LeaderEpoch;
 use ottla_world::RealDisk;
 use ottla_world::disk::{read_file, replace_file};
 use ottla_world::memory::MemoryDisk;
@@ -94,7 +95,7 @@ fn appending_makes_kafkas_files() {
             if batch.is_control() { AppendOrigin::Coordinator } else { AppendOrigin::Client };
         let now_ms = batch.max_timestamp;
         let options = LeaderAppend {
-            leader_epoch: 0,
+            leader_epoch: LeaderEpoch(0),
             now_ms,
             transaction_version: 2,
             verification: crate::Verification::NotRequired,

@@ -2,6 +2,7 @@
 use std::io::IoSlice;
 use std::path::Path;
 
+use ottla_ids::LeaderEpoch;
 use ottla_world::OpenMode;
 use ottla_world::disk::{read_file, write_all_at};
 use ottla_world::memory::MemoryDisk;
@@ -166,8 +167,9 @@ fn lost_epochs_are_read_from_the_records() {
         let path = file("leader-epoch-checkpoint");
         ottla_world::disk::replace_file(&disk, &path, contents).unwrap();
         let log = open_with(&disk, |options, _| options.clean = true);
-        let ends: Vec<i64> =
-            [0, 2, 5].map(|epoch| log.end_offset_for_epoch(epoch).unwrap().end_offset).into();
+        let ends: Vec<i64> = [0, 2, 5]
+            .map(|epoch| log.end_offset_for_epoch(LeaderEpoch(epoch)).unwrap().end_offset)
+            .into();
         assert_eq!(ends, [2, 3, 4], "{contents:?}");
     }
 }

@@ -1,4 +1,5 @@
 //! Regression tests for bugs found with the simulated disk.
+use ottla_ids::LeaderEpoch;
 use ottla_wire::Uuid;
 use ottla_world::OpenMode;
 use ottla_world::memory::{Faults, MemoryDisk};
@@ -30,7 +31,7 @@ fn gap_at_segment_end_is_not_a_torn_tail() {
     for base_offset in [0, 5, 10, 20, 30] {
         let options =
             BatchOptions { base_offset, partition_leader_epoch: 0, ..BatchOptions::default() };
-        log.append_as_follower(batch_with(options, &[NOW]), 0, NOW).unwrap();
+        log.append_as_follower(batch_with(options, &[NOW]), LeaderEpoch(0), NOW).unwrap();
     }
     assert!(log.segment_count() > 1);
     log.truncate_to(20, NOW).unwrap();
@@ -87,7 +88,7 @@ fn truncated_records_do_not_come_back() {
         disk.crash();
         let log = open(&disk);
         assert!([1, 2].contains(&log.log_end_offset()), "seed {seed}");
-        let is_new = log.epoch_for_offset(1) == Some(7);
+        let is_new = log.epoch_for_offset(1) == Some(LeaderEpoch(7));
         assert!(log.log_end_offset() == 1 || is_new, "seed {seed}: an old record is back");
     }
 }
@@ -118,7 +119,7 @@ fn segment_closed_after_its_flush_is_synced_by_the_next() {
                 partition_leader_epoch: 0,
                 ..BatchOptions::default()
             };
-            log.append_as_follower(batch_with(options, &[NOW]), 0, NOW).unwrap();
+            log.append_as_follower(batch_with(options, &[NOW]), LeaderEpoch(0), NOW).unwrap();
             log.truncate_to(5, NOW).unwrap();
         }
         log.flush(NOW).unwrap();
@@ -197,8 +198,13 @@ fn interrupted_rebuild_of_epochs_is_repeated() {
             let is_over = recover(&disk).is_ok();
             disk.crash();
             let log = recover(&disk).unwrap();
-            let epochs: Vec<Option<i32>> = (0..12).map(|at| log.epoch_for_offset(at)).collect();
-            assert_eq!(epochs, (0..12).map(Some).collect::<Vec<_>>(), "seed {seed}, stop {stop}");
+            let epochs: Vec<Option<LeaderEpoch>> =
+                (0..12).map(|at| log.epoch_for_offset(at)).collect();
+            assert_eq!(
+                epochs,
+                (0..12).map(LeaderEpoch).map(Some).collect::<Vec<_>>(),
+                "seed {seed}, stop {stop}"
+            );
             if is_over {
                 break;
             }

@@ -1,5 +1,7 @@
 //! Tests of retention and compaction for a topic with an Iceberg table.
 
+use ottla_ids::LeaderEpoch;
+
 use super::*;
 use crate::names::FileKind;
 use crate::{CleanerMemory, CleanupPolicy, FullSpeed, TablePosition};
@@ -28,7 +30,7 @@ fn held_log(change: impl FnOnce(&mut LogConfig)) -> Log {
 }
 
 fn at(next_offset: i64) -> TablePosition {
-    TablePosition { next_offset, last_record: Some((next_offset - 1, 0)) }
+    TablePosition { next_offset, last_record: Some((next_offset - 1, LeaderEpoch(0))) }
 }
 
 fn start_after_retention(log: &mut Log, now_ms: i64) -> i64 {

@@ -1,6 +1,7 @@
 //! Tests of logs with records in remote storage.
 use std::path::Path;
 
+use ottla_ids::LeaderEpoch;
 use ottla_world::Disk;
 use ottla_world::memory::MemoryDisk;
 
@@ -45,7 +46,10 @@ fn only_remote_segments_leave_the_disk() {
     log.set_highest_remote_offset(2);
     assert_eq!(log.delete_old_segments(NOW + 1000).unwrap(), 0, "not old enough");
     assert_eq!(log.delete_old_segments(i64::MAX).unwrap(), 1);
-    assert_eq!((starts(&log), log.offsets().log_start, log.earliest_epoch()), ((0, 2), 0, Some(0)));
+    assert_eq!(
+        (starts(&log), log.offsets().log_start, log.earliest_epoch()),
+        ((0, 2), 0, Some(LeaderEpoch(0)))
+    );
     let refused = log.read(everything(1));
     assert!(matches!(refused, Err(ReadError::OutOfRange { log_start_offset: 0, .. })));
     assert!(log.log_start_needs_checkpoint());
@@ -69,7 +73,7 @@ fn log_start_is_raised_within_remote_and_local_records() {
         assert_eq!(starts(&log), expected);
         assert_eq!(
             log.leader_epochs()[0],
-            EpochStart { leader_epoch: epoch, start_offset: offset }
+            EpochStart { leader_epoch: LeaderEpoch(epoch), start_offset: offset }
         );
     }
 }
@@ -82,16 +86,19 @@ fn log_that_is_opened_without_its_settings_hides_remote_records_and_keeps_them()
     log.set_tiering(None).unwrap();
     assert_eq!(
         (starts(&log), log.epoch_for_offset(3), log.earliest_epoch()),
-        ((4, 4), None, Some(2))
+        ((4, 4), None, Some(LeaderEpoch(2)))
     );
-    assert_eq!(log.end_offset_for_epoch(0), Some(EpochEnd { leader_epoch: 0, end_offset: 4 }));
+    assert_eq!(
+        log.end_offset_for_epoch(LeaderEpoch(0)),
+        Some(EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 4 })
+    );
     log.append(batch(&[NOW]), AppendOrigin::Client, leader(9)).unwrap();
     disk.crash();
     let mut log = open(&disk);
     log.set_tiering(tiering()).unwrap();
     assert_eq!(
         (starts(&log), log.epoch_for_offset(3), log.highest_remote_offset()),
-        ((0, 4), Some(1), None)
+        ((0, 4), Some(LeaderEpoch(1)), None)
     );
     assert_eq!(log.active_producers().len(), 4, "two are known from the snapshot alone");
 }
@@ -122,7 +129,10 @@ fn closed_segment_has_the_same_producers_without_its_snapshots() {
     let disk = disk(1);
     let log = written(&disk);
     let closed = log.closed_segment(5).unwrap().unwrap();
-    assert_eq!(closed.leader_epochs(), [EpochStart { leader_epoch: 2, start_offset: 4 }]);
+    assert_eq!(
+        closed.leader_epochs(),
+        [EpochStart { leader_epoch: LeaderEpoch(2), start_offset: 4 }]
+    );
     let indexes = closed.read_indexes().unwrap();
     assert_eq!(indexes.leader_epochs, "0\n3\n0 0\n1 2\n2 4\n");
     for offset in [6, 4, 2] {

@@ -1,5 +1,6 @@
 //! Tests of transactions: the last stable offset, markers, and aborted transactions.
 use bytes::Bytes;
+use ottla_ids::ProducerEpoch;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{BatchOptions, EndTransactionMarker};
 use ottla_world::memory::MemoryDisk;
@@ -39,7 +40,10 @@ fn open_transactions_bound_committed_reads() {
     history(&mut log);
     log.update_high_watermark(8).unwrap();
     assert_eq!(log.last_stable_offset(), 2);
-    assert!(log.has_open_transaction(2, 0) && !log.has_open_transaction(1, 0));
+    assert!(
+        log.has_open_transaction(2, ProducerEpoch(0))
+            && !log.has_open_transaction(1, ProducerEpoch(0))
+    );
     let one = AbortedTransaction { producer_id: 1, first_offset: 0 };
     let (bytes, aborted) = committed(&log, 0);
     assert!(bytes > 0);
@@ -108,7 +112,12 @@ fn plain_batch_within_a_transaction_is_refused() {
 }
 
 fn verifying(producer_epoch: i16, base_sequence: i32) -> Verifying {
-    Verifying { producer_id: 9, producer_epoch, base_sequence, starts_at_zero: true }
+    Verifying {
+        producer_id: 9,
+        producer_epoch: ProducerEpoch(producer_epoch),
+        base_sequence,
+        starts_at_zero: true,
+    }
 }
 
 fn try_append(

@@ -1,4 +1,6 @@
 //! Tracks the log start offset, the local log start offset and the highest remote offset.
+use ottla_ids::LeaderEpoch;
+
 use crate::epochs::EpochStart;
 use crate::error::Result;
 use crate::log::condition::Needs;
@@ -149,8 +151,10 @@ impl Log {
             for (_, segment) in log.segments.range(..known_from) {
                 let mut scan = Scan::headers(segment.records(), 0, segment.bytes());
                 while let Some(located) = scan.next()? {
-                    let leader_epoch = located.header.partition_leader_epoch;
-                    if leader_epoch > found.last().map_or(-1, |last| last.leader_epoch) {
+                    let leader_epoch = LeaderEpoch(located.header.partition_leader_epoch);
+                    if leader_epoch
+                        > found.last().map_or(LeaderEpoch::NONE, |last| last.leader_epoch)
+                    {
                         let start_offset = located.header.base_offset;
                         found.push(EpochStart { leader_epoch, start_offset });
                     }

@@ -5,12 +5,13 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::{MetadataImage, PartitionImage};
-use ottla_wire::Uuid;
 use ottla_wire::messages::AssignReplicasToDirsRequest;
 use ottla_wire::messages::assign_replicas_to_dirs_request::{
     DirectoryData, PartitionData, TopicData,
 };
+use ottla_wire::{TopicIdPartition, Uuid};
 use parking_lot::Mutex;
 
 use super::lost::{Candidacy, candidacy, stays_lost};
@@ -18,15 +19,12 @@ use super::states::DirectoryEvent;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
 
-/// A partition by topic id and index.
-type Replica = (Uuid, i32);
-
 /// Maximum number of replicas per request, as in Kafka.
 pub(super) const REPLICAS_PER_REQUEST_MAX: usize = 2_250;
 
 /// Replicas to report, with their directory. Bounded by the number of hosted partitions.
 #[derive(Debug, Default)]
-pub(in crate::replica_manager) struct Assignments(Mutex<BTreeMap<Replica, Uuid>>);
+pub(in crate::replica_manager) struct Assignments(Mutex<BTreeMap<TopicIdPartition, Uuid>>);
 
 impl ReplicaManager {
     /// Reports a replica's directory to the controller if it differs from the metadata.
@@ -38,7 +36,7 @@ impl ReplicaManager {
         let own = self.settings.broker_id;
         let known = image.directory_of(own);
         let actual = self.directories[partition.directory()].id;
-        let replica = (partition.topic_id(), partition.index());
+        let replica = partition.key();
         let is_active = self.cluster.image().broker(own).is_some_and(|broker| broker.is_active());
         if known == Some(actual) {
             if is_active && candidacy(image, own) == Candidacy::Next {
@@ -73,7 +71,11 @@ impl ReplicaManager {
         }
     }
 
-    pub(in crate::replica_manager) fn report_assignment(&self, replica: Replica, directory: Uuid) {
+    pub(in crate::replica_manager) fn report_assignment(
+        &self,
+        replica: TopicIdPartition,
+        directory: Uuid,
+    ) {
         let mut waiting = self.assignments.0.lock();
         let was_empty = waiting.is_empty();
         waiting.insert(replica, directory);
@@ -99,7 +101,7 @@ impl ReplicaManager {
         for directory in accepted {
             for topic in &directory.topics {
                 for partition in &topic.partitions {
-                    let replica = (topic.topic_id, partition.partition_index);
+                    let replica = TopicIdPartition::new(topic.topic_id, partition.partition_index);
                     if waiting.get(&replica) == Some(&directory.id) {
                         waiting.remove(&replica);
                     }
@@ -110,10 +112,17 @@ impl ReplicaManager {
 }
 
 /// Groups replicas by directory and topic for a request.
-pub(super) fn grouped(replicas: impl Iterator<Item = (Replica, Uuid)>) -> Vec<DirectoryData> {
+pub(super) fn grouped(
+    replicas: impl Iterator<Item = (TopicIdPartition, Uuid)>,
+) -> Vec<DirectoryData> {
     let mut directories: BTreeMap<Uuid, BTreeMap<Uuid, Vec<i32>>> = BTreeMap::new();
-    for ((topic, index), directory) in replicas {
-        directories.entry(directory).or_default().entry(topic).or_default().push(index);
+    for (replica, directory) in replicas {
+        directories
+            .entry(directory)
+            .or_default()
+            .entry(replica.topic_id)
+            .or_default()
+            .push(replica.partition);
     }
     let topic = |(topic_id, indexes): (Uuid, Vec<i32>)| TopicData {
         topic_id,
@@ -135,13 +144,13 @@ fn partition(partition_index: i32) -> PartitionData {
 /// Builds an AssignReplicasToDirs request.
 #[must_use]
 pub fn assignment_request(
-    broker_id: i32,
-    broker_epoch: i64,
+    broker_id: NodeId,
+    broker_epoch: BrokerEpoch,
     directories: Vec<DirectoryData>,
 ) -> AssignReplicasToDirsRequest {
     AssignReplicasToDirsRequest {
-        broker_id,
-        broker_epoch,
+        broker_id: broker_id.0,
+        broker_epoch: broker_epoch.0,
         directories,
         ..AssignReplicasToDirsRequest::default()
     }

@@ -4,6 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ottla_ids::BrokerEpoch;
 use ottla_wire::Uuid;
 
 use crate::replica_manager::ReplicaManager;
@@ -59,16 +60,15 @@ impl ReplicaManager {
     /// Returns the broker epoch at the last shutdown if every directory in `log.dirs` is online and
     /// was closed cleanly in that epoch. Otherwise returns -1.
     #[must_use]
-    pub fn clean_shutdown_epoch(&self) -> i64 {
+    pub fn clean_shutdown_epoch(&self) -> BrokerEpoch {
         if self.offline_directory_count() > 0 {
-            return -1;
+            return BrokerEpoch::NONE;
         }
-        let mut epochs = self
-            .directories
-            .iter()
-            .map(|open| open.log_directory.clean_shutdown_broker_epoch().unwrap_or(-1));
-        let first = epochs.next().unwrap_or(-1);
-        if epochs.all(|epoch| epoch == first) { first } else { -1 }
+        let mut epochs = self.directories.iter().map(|open| {
+            open.log_directory.clean_shutdown_broker_epoch().unwrap_or(BrokerEpoch::NONE)
+        });
+        let first = epochs.next().unwrap_or(BrokerEpoch::NONE);
+        if epochs.all(|epoch| epoch == first) { first } else { BrokerEpoch::NONE }
     }
 
     /// Returns true if a directory has failed.

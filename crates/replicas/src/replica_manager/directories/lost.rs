@@ -19,10 +19,10 @@
 //! them. Apache Kafka's controller never elects a replica without a directory, so in that case the
 //! broker that is next in line reports its directory.
 
-use ottla_log::TopicPartition;
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::{MetadataImage, PartitionImage, TopicImage, directory};
-use ottla_wire::Uuid;
 use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
+use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};
 
 use super::assignments::{REPLICAS_PER_REQUEST_MAX, grouped};
 use crate::replica_manager::{OpenDirectory, ReplicaManager};
@@ -36,7 +36,7 @@ impl ReplicaManager {
             let partitions = topic.partitions.iter();
             let lost =
                 partitions.filter(|(index, partition)| self.is_lost(topic, **index, partition));
-            lost.map(|(index, _)| ((topic.id, *index), directory::LOST))
+            lost.map(|(index, _)| (TopicIdPartition::new(topic.id, *index), directory::LOST))
         });
         grouped(lost.take(REPLICAS_PER_REQUEST_MAX))
     }
@@ -45,14 +45,14 @@ impl ReplicaManager {
     /// if a replica that the metadata considers complete has lost its log. Call this at the same
     /// stage as [`lost_replicas`](Self::lost_replicas).
     #[must_use]
-    pub fn previous_epoch(&self, image: &MetadataImage) -> i64 {
+    pub fn previous_epoch(&self, image: &MetadataImage) -> BrokerEpoch {
         let has_lost = |topic: &TopicImage| {
             let mut counting =
                 topic.partitions.iter().filter(|(_, partition)| self.counts(partition));
             counting.any(|(index, partition)| self.is_lost(topic, *index, partition))
         };
         if image.topics.iter().any(|topic| has_lost(topic)) {
-            return -1;
+            return BrokerEpoch::NONE;
         }
         self.clean_shutdown_epoch()
     }
@@ -144,9 +144,10 @@ pub(super) enum Candidacy {
 }
 
 /// Determines a replica's standing from the sets that Apache Kafka elects from.
-pub(super) fn candidacy(partition: &PartitionImage, broker: i32) -> Candidacy {
+pub(super) fn candidacy(partition: &PartitionImage, broker: NodeId) -> Candidacy {
     let PartitionImage { isr, elr, last_known_elr, .. } = partition;
-    let next = [isr, elr, last_known_elr].into_iter().find(|ids| ids.iter().any(|id| *id >= 0));
+    let next =
+        [isr, elr, last_known_elr].into_iter().find(|ids| ids.iter().any(|id| id.is_valid()));
     match next {
         _ if partition.has_leader() => Candidacy::None,
         None => Candidacy::Open,
@@ -157,7 +158,7 @@ pub(super) fn candidacy(partition: &PartitionImage, broker: i32) -> Candidacy {
 
 /// Returns true if a replica must stay marked as lost because there is no leader and another
 /// replica may have the records or takes precedence.
-pub(super) fn stays_lost(partition: &PartitionImage, broker: i32, is_active: bool) -> bool {
+pub(super) fn stays_lost(partition: &PartitionImage, broker: NodeId, is_active: bool) -> bool {
     let are_all_lost = partition.directories.iter().all(|id| *id == directory::LOST);
     let may_lead = are_all_lost && is_active && candidacy(partition, broker) != Candidacy::None;
     partition.directory_of(broker) == Some(directory::LOST) && !partition.has_leader() && !may_lead
@@ -175,7 +176,7 @@ mod tests {
             directories: directories.to_vec(),
             isr: isr.to_vec(),
             last_known_elr: Some(last_known.to_vec()),
-            leader: NO_LEADER,
+            leader: NO_LEADER.0,
             ..Default::default()
         };
         PartitionImage::from_record(&record)
@@ -195,10 +196,10 @@ mod tests {
         ];
         for (case, directories, isr, last_known, expected) in cases {
             let partition = partition(directories, isr, last_known);
-            assert_eq!(stays_lost(&partition, 1, true), expected, "{case}");
-            assert!(stays_lost(&partition, 1, false), "{case}: a fenced broker waits");
+            assert_eq!(stays_lost(&partition, NodeId(1), true), expected, "{case}");
+            assert!(stays_lost(&partition, NodeId(1), false), "{case}: a fenced broker waits");
         }
-        let led = PartitionImage { leader: 2, ..partition([lost, here], &[2], &[]) };
-        assert!(!stays_lost(&led, 1, false));
+        let led = PartitionImage { leader: NodeId(2), ..partition([lost, here], &[2], &[]) };
+        assert!(!stays_lost(&led, NodeId(1), false));
     }
 }

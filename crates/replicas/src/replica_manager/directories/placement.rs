@@ -7,11 +7,11 @@
 
 use std::collections::HashMap;
 
-use ottla_log::{JournalSize, TopicPartition};
+use ottla_log::JournalSize;
 use ottla_metadata::config::cordoned::cordons;
 use ottla_metadata::config::{BrokerValues, list_items};
 use ottla_metadata::image::directory;
-use ottla_wire::Uuid;
+use ottla_wire::{TopicPartition, Uuid};
 use parking_lot::Mutex;
 
 use super::DirectoryEvent;

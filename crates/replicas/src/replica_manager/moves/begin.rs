@@ -7,9 +7,9 @@ use std::collections::{HashMap, VecDeque};
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
-use ottla_log::{Error, FutureLog, Log, LogConfig, TopicPartition, can_move};
+use ottla_log::{Error, FutureLog, Log, LogConfig, can_move};
 use ottla_metadata::MetadataImage;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 use parking_lot::{Condvar, Mutex};
 
 use crate::partition::Partition;

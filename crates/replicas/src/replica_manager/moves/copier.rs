@@ -53,7 +53,7 @@ impl Copiers {
     /// Creates the pool without starting any threads.
     #[must_use]
     pub fn new(partitions: Arc<ReplicaManager>, clock: Arc<dyn Clock>) -> Self {
-        let throttle = Mutex::new(Throttle::new(clock.monotonic()));
+        let throttle = Mutex::new(Throttle::new(clock.monotonic_time()));
         let bytes_per_second_max = AtomicI64::new(NO_LIMIT);
         let shared = Shared { partitions, clock, throttle, bytes_per_second_max };
         Self { shared: Arc::new(shared), threads: Mutex::default() }
@@ -152,14 +152,14 @@ impl Shared {
             let rest = match most {
                 0 => CHECK_INTERVAL,
                 most => {
-                    let now = self.clock.monotonic();
+                    let now = self.clock.monotonic_time();
                     self.throttle.lock().spend(std::mem::take(&mut left), most as f64, now)
                 }
             };
-            let until = self.clock.monotonic().saturating_add(rest);
-            while self.clock.monotonic() < until {
+            let until = self.clock.monotonic_time().saturating_add(rest);
+            while self.clock.monotonic_time() < until {
                 let is_changed = self.bytes_per_second_max.load(Ordering::Relaxed) != most;
-                let left = until.saturating_sub(self.clock.monotonic()).min(CHECK_INTERVAL);
+                let left = until.duration_since(self.clock.monotonic_time()).min(CHECK_INTERVAL);
                 if is_changed || turn.is_over() || self.partitions.moves.is_stopped_within(left) {
                     return;
                 }
@@ -189,7 +189,7 @@ impl ReplicaManager {
             let to = open.log_directory.path().display();
             tracing::info!(partition = %old.partition(), %to, "log moved to another directory");
             self.jobs.moves.succeeded(old.partition());
-            self.report_assignment((partition.topic_id(), partition.index()), open.id);
+            self.report_assignment(partition.key(), open.id);
             self.delete_copy(old, directory, now_ms);
         };
         let promoted = partition.promote_future(&open.log_directory, retire, bytes_max, now_ms)?;

@@ -7,8 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use ottla_log::{Listing, LogContents, TopicPartition};
+use ottla_log::{Listing, LogContents};
 use ottla_metadata::directory;
+use ottla_wire::TopicPartition;
 
 use crate::partition::KnownReplica;
 use crate::replica_manager::{LoadError, OpenDirectory};

@@ -4,11 +4,11 @@ use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ottla_log::TopicPartition;
+use ottla_ids::{BrokerEpoch, LeaderEpoch};
 use ottla_metadata::MetadataImage;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 use ottla_wire::records::BatchOptions;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 use ottla_world::memory::{ManualClock, MemoryDisk};
 use ottla_world::{Disk, OpenMode};
 
@@ -102,10 +102,14 @@ async fn records_that_waited_for_a_sync_are_committed_by_the_move() {
     let partition = fixture.partition("t", 0);
     // Append directly to the log, because the partition would request a sync.
     let partition_leader_epoch = partition.leader().1;
-    let options =
-        BatchOptions { base_offset: 3, partition_leader_epoch, ..BatchOptions::default() };
+    let options = BatchOptions {
+        base_offset: 3,
+        partition_leader_epoch: partition_leader_epoch.0,
+        ..BatchOptions::default()
+    };
     let record = batch_with(options, &["unsynced"]);
-    let appended = partition.with_log(|log| log.append_as_follower(record, i32::MAX, START_MS));
+    let appended =
+        partition.with_log(|log| log.append_as_follower(record, LeaderEpoch(i32::MAX), START_MS));
     appended.expect("open").expect("appended");
     assert_eq!(ask(&fixture, "/b"), Ok(()));
     copy(&fixture);
@@ -216,7 +220,7 @@ async fn impossible_moves_get_kafkas_error_codes() {
 async fn duplicate_logs_are_resolved_by_the_metadata() {
     let before = fixture();
     copy_to(&before, "/b/t-0");
-    before.partitions().shutdown(1, START_MS);
+    before.partitions().shutdown(BrokerEpoch(1), START_MS);
     let known = before.partitions().directory_ids()[0];
     let after = restarted(before, known);
     assert_eq!(after.partition("t", 0).directory(), 0);
@@ -230,7 +234,7 @@ async fn duplicate_logs_are_resolved_by_the_metadata() {
 async fn log_with_records_replaces_an_empty_one() {
     for known in [1, 0] {
         let before = fixture();
-        before.partitions().shutdown(1, START_MS);
+        before.partitions().shutdown(BrokerEpoch(1), START_MS);
         before.disk.create_dir_all(Path::new("/b/t-0")).expect("a free name");
         let known = before.partitions().directory_ids()[known];
         let after = restarted(before, known);
@@ -245,7 +249,7 @@ async fn log_with_records_replaces_an_empty_one() {
 async fn preallocated_log_is_considered_empty() {
     let mut before = fixture();
     before.apply([config("t", "preallocate", Some("true"))]);
-    before.partitions().shutdown(1, START_MS);
+    before.partitions().shutdown(BrokerEpoch(1), START_MS);
     before.disk.create_dir_all(Path::new("/b/t-0")).expect("a free name");
     let path = Path::new("/b/t-0/00000000000000000000.log");
     let segment = before.disk.open(path, OpenMode::CreateNew).expect("a free name");
@@ -277,9 +281,13 @@ async fn corrupt_future_logs_are_recreated() {
     assert_eq!(after.partition("t", 0).directory(), 1);
     assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 3);
     assert_eq!(after.folders("/b"), ["t-0"]);
-    after.partitions().shutdown(7, START_MS);
+    after.partitions().shutdown(BrokerEpoch(7), START_MS);
     let last = restarted(after, known);
-    assert_eq!(last.partitions().clean_shutdown_epoch(), 7, "nothing is left to recover");
+    assert_eq!(
+        last.partitions().clean_shutdown_epoch(),
+        BrokerEpoch(7),
+        "nothing is left to recover"
+    );
 }
 
 /// Copies the only segment of `t-0` into another directory.

@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use ottla_ids::BrokerEpoch;
 use ottla_log::Error;
 use ottla_metadata::{MetadataImage, NO_LEADER, directory};
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
@@ -106,7 +107,7 @@ async fn failed_directories_take_only_their_own_partitions_offline() {
     fixture.create("u", 2, &[]);
     assert_eq!(directories(&fixture, "u", 2), [0, 0]);
     fixture.partitions().checkpoint_high_watermarks();
-    fixture.partitions().shutdown(1, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
     let marked = |path: &str| {
         let marker = std::path::Path::new(path).join(".kafka_cleanshutdown");
         ottla_world::Disk::exists(&fixture.disk, &marker).expect("a disk in memory")
@@ -118,7 +119,7 @@ async fn failed_directories_take_only_their_own_partitions_offline() {
 async fn logs_that_may_be_in_an_offline_directory_are_not_recreated() {
     let mut before = fixture(&["/a", "/b"]);
     before.create("t", 2, &[]);
-    before.partitions().shutdown(1, START_MS);
+    before.partitions().shutdown(BrokerEpoch(1), START_MS);
     let Fixture { disk, clock, image, broker, .. } = before;
     drop(broker);
     let image = Arc::unwrap_or_clone(image);
@@ -137,7 +138,7 @@ async fn broker_without_a_directory_or_a_log_claims_no_clean_shutdown() {
     let mut before = fixture(&["/a", "/b"]);
     before.create_replicated("t", 2, &[], &[BROKER, 2], &[BROKER, 2]);
     assert_eq!(directories(&before, "t", 2), [0, 1]);
-    before.partitions().shutdown(7, START_MS);
+    before.partitions().shutdown(BrokerEpoch(7), START_MS);
     let disk = before.disk.clone();
     let image = before.image.as_ref().clone();
     drop(before);
@@ -147,13 +148,13 @@ async fn broker_without_a_directory_or_a_log_claims_no_clean_shutdown() {
         let fixture = Fixture::built_on(disk.clone(), clock, places, image.clone());
         fixture.load();
         let epoch = fixture.partitions().previous_epoch(&image);
-        fixture.partitions().shutdown(7, START_MS);
+        fixture.partitions().shutdown(BrokerEpoch(7), START_MS);
         epoch
     };
-    assert_eq!(epoch(&["/a", "/b"], &[]), 7);
-    assert_eq!(epoch(&["/a"], &["/b"]), -1, "a directory can't be opened");
-    assert_eq!(epoch(&["/a", "/b"], &[]), 7);
-    assert_eq!(epoch(&["/a"], &[]), -1, "a directory was removed from log.dirs");
+    assert_eq!(epoch(&["/a", "/b"], &[]), BrokerEpoch(7));
+    assert_eq!(epoch(&["/a"], &["/b"]), BrokerEpoch::NONE, "a directory can't be opened");
+    assert_eq!(epoch(&["/a", "/b"], &[]), BrokerEpoch(7));
+    assert_eq!(epoch(&["/a"], &[]), BrokerEpoch::NONE, "a directory was removed from log.dirs");
 }
 
 /// The disk was missing at one startup, so the metadata marks its replica as lost and the partition
@@ -167,13 +168,13 @@ async fn replica_whose_directory_comes_back_is_reported_with_it() {
     let lost = PartitionChangeRecord {
         topic_id,
         partition_id: 1,
-        leader: NO_LEADER,
+        leader: NO_LEADER.0,
         directories: Some(vec![directory::LOST, Uuid::from_halves(7, 7)]),
         ..PartitionChangeRecord::default()
     };
     let mut image = before.image.as_ref().clone();
     image.apply(&MetadataRecord::PartitionChange(lost)).expect("a known partition");
-    before.partitions().shutdown(1, START_MS);
+    before.partitions().shutdown(BrokerEpoch(1), START_MS);
     let disk = before.disk.clone();
     drop(before);
     let reported = |paths: &[&str]| {
@@ -191,7 +192,7 @@ async fn replica_whose_directory_comes_back_is_reported_with_it() {
             .map(|directory| directory.id)
             .collect();
         let end = fixture.partition("t", 1).log_offsets().expect("online").log_end;
-        fixture.partitions().shutdown(1, START_MS);
+        fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
         (of_lost, end)
     };
     assert_eq!(reported(&["/a"]), (vec![], 0), "it stays lost");

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use ottla_ids::BrokerEpoch;
 use ottla_metadata::MetadataImage;
 use ottla_wire::messages::{MetadataRecord, RemoveTopicRecord};
 use ottla_wire::{ErrorCode, Uuid};
@@ -96,7 +97,7 @@ async fn unopened_logs_keep_checkpoints_and_block_the_clean_shutdown_marker() {
     fixture.partitions().checkpoint_high_watermarks();
     fixture.partitions().checkpoint_log_starts();
     assert_eq!(checkpoints(&fixture), [expected[0], expected[1], log_starts]);
-    fixture.partitions().shutdown(5, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     assert_eq!(checkpoints(&fixture), [expected[0], expected[1], log_starts]);
     assert!(!is_marked_clean(&fixture), "no log was opened");
 }
@@ -109,7 +110,7 @@ async fn unclaimed_logs_keep_their_checkpoints() {
     let fixture = Fixture::built_on(disk, clock, directories, image);
     let before = checkpoints(&fixture);
     fixture.load();
-    fixture.partitions().shutdown(5, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     assert_eq!(checkpoints(&fixture), before);
     assert!(is_marked_clean(&fixture), "every log was closed");
 }
@@ -118,7 +119,7 @@ async fn unclaimed_logs_keep_their_checkpoints() {
 async fn checkpoints_of_closed_logs_are_final() {
     let (disk, clock, image, _) = left_behind();
     let fixture = Fixture::on(disk, clock, &["/data"], image);
-    fixture.partitions().shutdown(5, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     let last = checkpoints(&fixture);
     fixture.partitions().checkpoint_recovery_points();
     fixture.partitions().checkpoint_high_watermarks();
@@ -173,7 +174,7 @@ async fn partitions_of_damaged_logs_are_offline() {
     fixture.partitions().checkpoint_high_watermarks();
     fixture.partitions().checkpoint_log_starts();
     assert_eq!(checkpoints(&fixture), before);
-    fixture.partitions().shutdown(5, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     assert_eq!(checkpoints(&fixture), before);
     assert!(!is_marked_clean(&fixture));
 }
@@ -186,7 +187,7 @@ async fn corrupt_logs_of_deleted_topics_do_not_prevent_clean_shutdown() {
     let mut fixture = Fixture::loading_on(disk, clock, image);
     fixture.load();
     fixture.apply([removed(id)]);
-    fixture.partitions().shutdown(5, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     assert!(is_marked_clean(&fixture));
 }
 

@@ -4,9 +4,10 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use ottla_ids::BrokerEpoch;
 use ottla_metadata::MetadataImage;
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord, PartitionRecord};
+use ottla_wire::{ErrorCode, TopicPartition};
 use ottla_world::memory::Faults;
 use ottla_world::{Clock, Disk};
 
@@ -73,7 +74,7 @@ async fn topic_created_again_while_the_broker_was_away_is_another_one() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
     fixture.partition("a", 0).append(batch(&["old"]), append(1)).expect("leads");
-    fixture.partitions().shutdown(5, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     let Fixture { disk, clock, broker, .. } = fixture;
     drop(broker);
 
@@ -124,7 +125,7 @@ async fn records_and_offsets_survive_a_clean_restart() {
     fixture.create("a", 1, &[]);
     let gone = fixture.create("gone", 1, &[]);
     fixture.partition("a", 0).append(batch(&["x", "y"]), append(-1)).expect("appended");
-    fixture.partitions().shutdown(5, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     assert!(fixture.disk.exists(Path::new("/data/.kafka_cleanshutdown")).expect("a disk"));
     // While the broker is down a topic is deleted.
     let Fixture { disk, clock, image, broker } = fixture;
@@ -140,7 +141,7 @@ async fn records_and_offsets_survive_a_clean_restart() {
     assert!(!left.iter().any(|name| name == "gone-0"), "{left:?}");
     // No metadata record deleted the topic, so the log is set aside.
     let Fixture { disk, clock, image, broker } = fixture;
-    broker.partitions.shutdown(5, START_MS);
+    broker.partitions.shutdown(BrokerEpoch(5), START_MS);
     drop(broker);
     let fixture = Fixture::on(disk, clock, &["/data"], image.as_ref().clone());
     fixture.partitions().remove_deleted(START_MS + 60_000);
@@ -230,7 +231,7 @@ async fn logs_are_created_once_the_disk_has_room() {
 
     fixture.disk.set_faults(Faults::default());
     let created = fixture.partitions().create_missing(START_MS);
-    assert_eq!(created, [ottla_log::TopicPartition::new("b", 0)]);
+    assert_eq!(created, [TopicPartition::new("b", 0)]);
     fixture.partition("b", 0).append(batch(&["x"]), append(1)).expect("it serves");
     assert_eq!(fixture.partitions().create_missing(START_MS), []);
     assert_eq!(fixture.partitions().offline_count(), 0);

@@ -4,10 +4,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_log::TopicPartition;
+use ottla_ids::BrokerEpoch;
 use ottla_metadata::MetadataImage;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 use ottla_world::Disk;
 use ottla_world::disk::replace_file;
 use ottla_world::memory::{ManualClock, MemoryDisk};
@@ -115,7 +115,7 @@ async fn replica_reassigned_away_and_back_has_no_old_offsets() {
 #[tokio::test]
 async fn offline_replica_reassigned_away_and_back_is_created_again() {
     let (fixture, id) = with_old_topic(&["/a"]);
-    fixture.partitions().shutdown(1, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
     damage_topic_id(&fixture);
     let mut fixture = restarted(fixture, &["/a"], None);
     assert_eq!(fixture.partitions().offline_count(), 1);
@@ -132,7 +132,7 @@ async fn log_with_a_damaged_topic_id_is_not_given_to_a_later_topic() {
     for is_clean in [true, false] {
         let (fixture, _) = with_old_topic(&["/a"]);
         if is_clean {
-            fixture.partitions().shutdown(1, START_MS);
+            fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
         }
         damage_topic_id(&fixture);
         let fixture = restarted(fixture, &["/a"], Some(recreated_image()));
@@ -144,7 +144,7 @@ async fn log_with_a_damaged_topic_id_is_not_given_to_a_later_topic() {
 #[tokio::test]
 async fn log_that_cannot_be_opened_is_a_failing_job_until_its_topic_is_deleted() {
     let (fixture, id) = with_old_topic(&["/a"]);
-    fixture.partitions().shutdown(1, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
     damage_topic_id(&fixture);
     let mut fixture = restarted(fixture, &["/a"], None);
     let failing = fixture.partitions().jobs().failing();

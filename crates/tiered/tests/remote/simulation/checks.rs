@@ -136,7 +136,8 @@ impl Cluster<'_> {
     async fn check_times(&mut self, index: usize) {
         let node = self.node(index);
         let partition = partition();
-        let (log, log_start) = (node.handle(), node.log(|log| log.log_start_offset()));
+        let log = node.handle();
+        let log_start = node.log(|log| log.log_start_offset());
         let batches = node.log(|log| self.history.of(log));
         let Some(any) = batches.get(self.dice.below(batches.len() as u64 + 1) as usize) else {
             return;

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::{AppendError, AppendOrigin, LogConfig, Tiering};
 use ottla_object_store::Faults;
 use ottla_sim::Dice;
@@ -33,7 +34,7 @@ pub struct Cluster<'a> {
     pub world: World,
     pub brokers: Vec<Broker>,
     pub leader: usize,
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
     pub history: History,
     pub seen: &'a mut Seen,
     /// Whether to print the state before each step.
@@ -81,7 +82,7 @@ impl<'a> Cluster<'a> {
             world,
             brokers,
             leader: 0,
-            epoch: -1,
+            epoch: LeaderEpoch::NONE,
             history,
             seen,
             is_verbose: false,
@@ -208,8 +209,8 @@ impl<'a> Cluster<'a> {
         let origin =
             if header.is_control() { AppendOrigin::Coordinator } else { AppendOrigin::Client };
         let node = self.node(index);
-        (header.base_offset, header.partition_leader_epoch) =
-            (node.log(|log| log.log_end_offset()), node.replica.lock().epoch);
+        header.base_offset = node.log(|log| log.log_end_offset());
+        header.partition_leader_epoch = node.replica.lock().epoch.0;
         if node.log(|log| log.is_offline()) {
             return;
         }
@@ -222,10 +223,14 @@ impl<'a> Cluster<'a> {
             Err(AppendError::Fault(_)) => {}
         }
         let bytes = [&header.encode()[..], &records[HEADER_BYTES..]].concat().into();
-        let is_forfeited = Cell::new(header.partition_leader_epoch < self.epoch);
+        let is_forfeited = Cell::new(LeaderEpoch(header.partition_leader_epoch) < self.epoch);
         let batch =
             Rc::new(Batch { bytes, header, timestamps, transaction, is_abort, is_forfeited });
-        self.history.by_epoch.get_mut(&header.partition_leader_epoch).unwrap().push(batch);
+        self.history
+            .by_epoch
+            .get_mut(&LeaderEpoch(header.partition_leader_epoch))
+            .unwrap()
+            .push(batch);
     }
 
     pub async fn begin_round(&mut self, index: usize) {
@@ -304,7 +309,7 @@ impl<'a> Cluster<'a> {
         let is_free = clean.is_empty() || (self.allows_unclean && self.dice.one_in(2));
         self.leader = self.dice.pick(if is_free { &online } else { &clean });
         self.seen.unclean_elections += u64::from(!clean.contains(&self.leader));
-        self.epoch += 1;
+        self.epoch = self.epoch.next();
         let broker = &mut self.brokers[self.leader];
         broker.node.log(|log| self.history.elect(self.epoch, log));
         broker.leader = Some(Arc::new(tokio::sync::Mutex::new(broker.node.lead(self.epoch))));

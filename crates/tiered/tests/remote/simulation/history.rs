@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_log::Log;
 use ottla_wire::records::BatchHeader;
 
@@ -23,7 +24,7 @@ pub struct Batch {
 #[derive(Default)]
 pub struct History {
     /// The whole log of each epoch's leader.
-    pub by_epoch: BTreeMap<i32, Vec<Rc<Batch>>>,
+    pub by_epoch: BTreeMap<LeaderEpoch, Vec<Rc<Batch>>>,
     /// DeleteRecords and retention have removed the offsets before this.
     pub floor: i64,
 }
@@ -34,13 +35,13 @@ impl History {
         self.before(log.latest_epoch(), log.log_end_offset())
     }
 
-    pub fn before(&self, epoch: Option<i32>, end: i64) -> &[Rc<Batch>] {
+    pub fn before(&self, epoch: Option<LeaderEpoch>, end: i64) -> &[Rc<Batch>] {
         let batches = epoch.map_or(&[][..], |epoch| &self.by_epoch[&epoch]);
         &batches[..batches.partition_point(|batch| batch.header.next_offset() <= end)]
     }
 
     /// Begins an epoch with the log of its leader.
-    pub fn elect(&mut self, epoch: i32, log: &Log) {
+    pub fn elect(&mut self, epoch: LeaderEpoch, log: &Log) {
         let kept = self.of(log).to_vec();
         for batch in self.by_epoch.values().flatten() {
             let index =

@@ -6,25 +6,25 @@
 
 use std::collections::BTreeSet;
 
+use ottla_ids::NodeId;
 use ottla_metadata::{LeaderRecovery, MetadataImage, PartitionImage};
+use ottla_wire::TopicIdPartition;
 use parking_lot::Mutex;
-
-use crate::cluster::PartitionId;
 
 /// The failovers to this broker that it has not completed yet.
 #[derive(Debug, Default)]
-pub(crate) struct Failovers(Mutex<BTreeSet<PartitionId>>);
+pub(crate) struct Failovers(Mutex<BTreeSet<TopicIdPartition>>);
 
 impl Failovers {
     /// Adds the failovers that happened between two images, and removes those that have ended.
-    pub fn update(&self, broker_id: i32, before: &MetadataImage, after: &MetadataImage) {
+    pub fn update(&self, broker_id: NodeId, before: &MetadataImage, after: &MetadataImage) {
         let is_recovering_here = |partition: &PartitionImage| {
             partition.leader_recovery == LeaderRecovery::Recovering
                 && partition.replicas.contains(&broker_id)
         };
         let mut pending = self.0.lock();
-        pending.retain(|(topic_id, index)| {
-            after.partition(*topic_id, *index).is_some_and(is_recovering_here)
+        pending.retain(|key| {
+            after.partition(key.topic_id, key.partition).is_some_and(is_recovering_here)
         });
         for topic in after.diskless_topics() {
             for (index, partition) in &topic.partitions {
@@ -33,13 +33,13 @@ impl Failovers {
                     && let Some(earlier) = before.partition(topic.id, *index)
                     && !earlier.replicas.contains(&broker_id)
                 {
-                    pending.insert((topic.id, *index));
+                    pending.insert(TopicIdPartition::new(topic.id, *index));
                 }
             }
         }
     }
 
-    pub fn contains(&self, partition: PartitionId) -> bool {
+    pub fn contains(&self, partition: TopicIdPartition) -> bool {
         self.0.lock().contains(&partition)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ottla_ids::LeaderEpoch;
 use ottla_metadata::config::tiering::DISKLESS_ENABLE;
 use ottla_wire::ErrorCode;
 use ottla_world::memory::MemoryDisk;
@@ -136,5 +137,5 @@ async fn same_leader_claims_again_in_a_new_epoch_and_goes_on_serving() {
     host.fixture.lead_elsewhere(host.id, -1);
     host.fixture.partitions().write_last_snapshots().await;
     let stored = host.stored().await.expect("a snapshot");
-    assert_eq!((stored.leader_epoch, stored.is_claimed, stored.log_end), (1, true, 3));
+    assert_eq!((stored.leader_epoch, stored.is_claimed, stored.log_end), (LeaderEpoch(1), true, 3));
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ottla_diskless::LockedLog;
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::Isolation;
 use ottla_metadata::config::tiering::DISKLESS_ENABLE;
 use ottla_object_store::Faults;
@@ -29,7 +30,7 @@ fn errors(partition: &Arc<Partition>) -> [Option<ErrorCode>; 6] {
     };
     let fetch = Fetch {
         replica: None,
-        replica_epoch: -1,
+        replica_epoch: BrokerEpoch::NONE,
         only_from_leader: false,
         isolation: Isolation::HighWatermark,
         bytes_left: 1000,
@@ -45,7 +46,7 @@ fn errors(partition: &Arc<Partition>) -> [Option<ErrorCode>; 6] {
         partition.append(batch(&["late"]), append(1)).err().map(|failure| failure.code),
         partition.fetch(&request, &fetch).err(),
         partition.offset_for(&query).err(),
-        partition.epoch_end(None, 0).err(),
+        partition.epoch_end(None, LeaderEpoch(0)).err(),
         partition.delete_records(0).err(),
         partition.active_producers().err(),
     ]
@@ -64,11 +65,16 @@ async fn empty_disk_serves_nothing_until_it_has_all_and_then_reports_its_recover
     assert_eq!(next.partition.in_sync_proposal(), None);
     next.partition.released().await;
     assert_eq!(next.high_watermark(), 3);
-    let former_end = next.partition.epoch_end(None, 0).expect("serves").expect("a known epoch");
+    let former_end =
+        next.partition.epoch_end(None, LeaderEpoch(0)).expect("serves").expect("a known epoch");
     assert_eq!(former_end.end_offset, 3);
     let (_, proposal) = next.fixture.partitions().take_in_sync_proposals().pop().expect("a report");
-    let partition_epoch = proposal.partition_epoch + 1;
-    let decision = InSyncDecision::Current { isr: vec![BROKER], leader_epoch: 2, partition_epoch };
+    let partition_epoch = proposal.partition_epoch.next();
+    let decision = InSyncDecision::Current {
+        isr: vec![NodeId(BROKER)],
+        leader_epoch: LeaderEpoch(2),
+        partition_epoch,
+    };
     next.partition.in_sync_decided(&proposal, decision);
     next.fixture.partitions().shrink_in_sync_sets();
     assert_eq!(next.partition.in_sync_proposal(), None, "it is reported once");

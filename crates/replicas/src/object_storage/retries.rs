@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ottla_time::ExponentialBackoff;
 use tokio::time::{Instant, sleep};
 
 /// Initial backoff, which doubles after each consecutive failure.
@@ -12,14 +13,13 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Tracks consecutive failures of one operation.
 #[derive(Debug)]
 pub(super) struct Retries {
-    pause_max: Duration,
-    next_pause: Duration,
+    backoff: ExponentialBackoff,
     warned_at: Option<Instant>,
 }
 
 impl Retries {
     pub fn new(pause_max: Duration) -> Self {
-        Self { pause_max, next_pause: FIRST_PAUSE, warned_at: None }
+        Self { backoff: ExponentialBackoff::new(FIRST_PAUSE, pause_max), warned_at: None }
     }
 
     /// Returns true for the first failure and then once per warning interval.
@@ -33,14 +33,12 @@ impl Retries {
 
     /// Sleeps until the next attempt.
     pub async fn pause(&mut self) {
-        let pause = self.next_pause;
-        self.next_pause = (2 * pause).min(self.pause_max);
-        sleep(pause).await;
+        sleep(self.backoff.next_delay()).await;
     }
 
     /// Resets the backoff. Returns true if a warning had been logged.
     pub fn succeeded(&mut self) -> bool {
-        self.next_pause = FIRST_PAUSE;
+        self.backoff.reset();
         self.warned_at.take().is_some()
     }
 }

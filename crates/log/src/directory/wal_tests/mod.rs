@@ -8,8 +8,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_wire::Uuid;
+use ottla_ids::{BrokerEpoch, LeaderEpoch, ProducerEpoch};
 use ottla_wire::records::{BatchBuilder, BatchOptions, BatchViews};
+use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Disk;
 use ottla_world::memory::MemoryDisk;
 
@@ -17,7 +18,7 @@ use crate::directory::LoadOptions;
 use crate::fixture::{NOW, disk as new_disk, everything, in_transaction, leader, marker};
 use crate::{
     AppendOrigin, CleanupPolicy, Commit, Durability, Journal, JournalSize, Log, LogConfig,
-    LogDirectory, TopicPartition,
+    LogDirectory,
 };
 
 const DIRECTORY_ID: Uuid = Uuid::from_halves(7, 7);
@@ -74,13 +75,13 @@ impl TestDirectory {
         self.logs.len() - 1
     }
 
-    fn append(&mut self, log: usize, epoch: i32, value: &str) -> i64 {
+    fn append(&mut self, log: usize, epoch: LeaderEpoch, value: &str) -> i64 {
         append(&mut self.logs[log], epoch, value)
     }
 
     fn put(&mut self, log: usize, numbers: std::ops::Range<i64>) {
         for number in numbers {
-            self.append(log, 0, &number.to_string());
+            self.append(log, LeaderEpoch(0), &number.to_string());
         }
     }
 
@@ -124,8 +125,8 @@ fn batch(value: &str) -> Bytes {
     builder.build().expect("a batch").freeze()
 }
 
-fn append(log: &mut Log, leader_epoch: i32, value: &str) -> i64 {
-    log.append(batch(value), AppendOrigin::Client, leader(leader_epoch))
+fn append(log: &mut Log, leader_epoch: LeaderEpoch, value: &str) -> i64 {
+    log.append(batch(value), AppendOrigin::Client, leader(leader_epoch.0))
         .expect("accepted")
         .last_offset
         + 1
@@ -222,12 +223,12 @@ fn batches_too_large_for_the_journal_are_flushed() {
     let small = Arc::new(Journal::new(disk, Path::new("/data"), DIRECTORY_ID, size, &replay));
     small.begin(&replay).expect("a disk that works");
     place.logs[log].attach_journal(Arc::clone(&small));
-    place.append(log, 0, &large);
+    place.append(log, LeaderEpoch(0), &large);
     assert!(place.logs[log].waits_for_flush());
     assert_eq!(small.commit().expect("a disk that works").entries, 0);
     place.logs[log].flush(NOW).expect("a disk that works");
     assert_eq!(place.logs[log].durable_end(), 1);
-    place.append(log, 0, "small");
+    place.append(log, LeaderEpoch(0), "small");
     assert!(!place.logs[log].waits_for_flush(), "it goes on after what was flushed");
 }
 
@@ -312,14 +313,14 @@ fn new_records_replace_truncated_ones_after_crash() {
         place.commit();
         place.logs[log].truncate_to(4, NOW).expect("a disk that works");
         for value in ["new 4", "new 5"] {
-            place.append(log, 1, value);
+            place.append(log, LeaderEpoch(1), value);
         }
         place.commit();
         let place = place.crash();
         let mut expected = numbered(0..4);
         expected.extend([(4, "new 4".to_owned()), (5, "new 5".to_owned())]);
         assert_eq!(values(&place.logs[0]), expected, "seed {seed}");
-        assert_eq!(place.logs[0].epoch_for_offset(5), Some(1), "seed {seed}");
+        assert_eq!(place.logs[0].epoch_for_offset(5), Some(LeaderEpoch(1)), "seed {seed}");
     }
 }
 
@@ -333,7 +334,7 @@ fn records_after_truncation_within_a_gap_are_restored() {
         let mut builder = BatchBuilder::new(options);
         builder.append(NOW, None, Some(b"value"), &[]).expect("a small record");
         let records = builder.build().expect("a batch").freeze();
-        place.logs[0].append_as_follower(records, 0, NOW).expect("accepted");
+        place.logs[0].append_as_follower(records, LeaderEpoch(0), NOW).expect("accepted");
     };
     for seed in 0..50 {
         let mut place = TestDirectory::open(&new_disk(seed));
@@ -382,7 +383,7 @@ fn clean_shutdown_empties_the_journal() {
     place.commit();
     place.logs[log].close(NOW).expect("a disk that works");
     place.journal.close().expect("every log is closed");
-    place.directory.mark_clean_shutdown(1).expect("a disk that works");
+    place.directory.mark_clean_shutdown(BrokerEpoch(1)).expect("a disk that works");
     drop(place);
     // A process that does not use the WAL truncates the log and leaves no clean shutdown marker.
     let mut log = without_journal(&disk);
@@ -409,7 +410,7 @@ fn backlog_is_reported() {
     let large = "x".repeat(SMALL.file_bytes as usize / 2);
     let mut count = 0;
     while !place.logs[log].is_behind() {
-        place.append(log, 0, &large);
+        place.append(log, LeaderEpoch(0), &large);
         count += 1;
         assert!(count < 10_000, "it is never behind");
     }
@@ -445,6 +446,6 @@ fn end_of_a_deleted_transaction_is_restored() {
         let place = TestDirectory::open_with(&disk, DIRECTORY_ID, Arc::new(compacted));
         let log = &place.logs[0];
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (2, 2), "seed {seed}");
-        assert!(!log.has_open_transaction(5, 0), "seed {seed}");
+        assert!(!log.has_open_transaction(5, ProducerEpoch(0)), "seed {seed}");
     }
 }

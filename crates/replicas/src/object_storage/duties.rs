@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ottla_diskless::LeaderLog;
+use ottla_wire::TopicIdPartition;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
@@ -15,7 +16,6 @@ use super::LogStoreManager;
 use super::jobs::{FENCED, LeaderJobs};
 use super::leader::LeaderTask;
 use super::progress::{Phase, Progress};
-use crate::cluster::PartitionId;
 use crate::partition::{LedLog, StoreDuty};
 use crate::{Partition, ReplicaManager};
 
@@ -29,7 +29,7 @@ const REVIEW_PAUSE: Duration = Duration::from_millis(20);
 #[derive(Debug, Default)]
 pub(super) struct Duties {
     pub changed: Notify,
-    tasks: Mutex<HashMap<PartitionId, Task>>,
+    tasks: Mutex<HashMap<TopicIdPartition, Task>>,
 }
 
 /// One partition's task, which is aborted on drop.
@@ -93,7 +93,7 @@ impl Duties {
 
     /// Makes the task of a partition write a snapshot without waiting for the interval.
     pub fn request_snapshot(&self, partition: &Partition) {
-        if let Some(task) = self.tasks.lock().get(&(partition.topic_id(), partition.index())) {
+        if let Some(task) = self.tasks.lock().get(&partition.key()) {
             task.log.wants_snapshot();
         }
     }
@@ -141,7 +141,7 @@ impl LogStoreManager {
         let mut due = Vec::new();
         for partition in replicas.all() {
             let Some(duty) = partition.store_duty() else { continue };
-            let id = (partition.topic_id(), partition.index());
+            let id = partition.key();
             let is_same =
                 |task: &Task| task.duty == duty && Arc::ptr_eq(&task.log.partition, &partition);
             match former.remove(&id).filter(is_same) {

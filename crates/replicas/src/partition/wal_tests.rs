@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ottla_ids::BrokerEpoch;
 use ottla_log::Isolation;
 use ottla_wire::ErrorCode;
 use ottla_world::Disk;
@@ -176,7 +177,7 @@ async fn journal_files_are_reused() {
 async fn a_clean_shutdown_leaves_nothing_to_restore() {
     let (fixture, partition) = with_a_record().await;
     partition.append(batch(&["y"]), append(1)).expect("accepted");
-    fixture.partitions().shutdown(5, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     drop(partition);
     let marker = Path::new("/data/.kafka_cleanshutdown");
     assert!(fixture.disk.exists(marker).expect("a disk that works"));

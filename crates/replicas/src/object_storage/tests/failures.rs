@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ottla_ids::BrokerEpoch;
 use ottla_log::Isolation;
 use ottla_object_store::{ObjectStore, list_all};
 use ottla_tiered::SegmentState;
@@ -158,7 +159,7 @@ async fn missing_remote_segment_is_listed_while_consumers_ask_for_it() {
     };
     let fetch = Fetch {
         replica: None,
-        replica_epoch: -1,
+        replica_epoch: BrokerEpoch::NONE,
         only_from_leader: false,
         isolation: Isolation::HighWatermark,
         bytes_left: 1000,

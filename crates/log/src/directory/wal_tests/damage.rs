@@ -1,4 +1,6 @@
 //! Tests of WAL corruption and disk errors.
+use ottla_ids::LeaderEpoch;
+use ottla_wire::TopicPartition;
 use ottla_world::OpenMode;
 use ottla_world::disk::read_exact_at;
 use ottla_world::memory::Faults;
@@ -214,7 +216,7 @@ fn records_are_restored_into_segments_with_smaller_limits() {
     let log = place.create(0);
     let large = "x".repeat(5_000);
     for value in ["small", &large, "last"] {
-        place.append(log, 0, value);
+        place.append(log, LeaderEpoch(0), value);
     }
     place.commit();
     drop(place);

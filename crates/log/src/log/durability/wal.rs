@@ -6,7 +6,9 @@
 //! flush.
 use std::sync::Arc;
 
-use ottla_wal::{Append, Committed, Event, Journal, LogKey};
+use ottla_ids::LeaderEpoch;
+use ottla_wal::{Append, Committed, Event, Journal};
+use ottla_wire::TopicIdPartition;
 
 use crate::config::Durability;
 use crate::error::{Error, Result};
@@ -17,7 +19,7 @@ use crate::log::Log;
 pub(in crate::log) struct Journaling {
     journal: Arc<Journal>,
     /// The log's key, set once the WAL may contain entries for the log.
-    key: Option<LogKey>,
+    key: Option<TopicIdPartition>,
     /// The current contiguous run of appends in the WAL.
     run: Option<Run>,
     /// End offset of the appends in the run that the WAL has committed.
@@ -40,9 +42,9 @@ impl Log {
     }
 
     /// Returns the log's key in the WAL, or `None` if its topic ID is unknown.
-    pub fn journal_key(&self) -> Option<LogKey> {
+    pub fn journal_key(&self) -> Option<TopicIdPartition> {
         let partition = self.partition.partition;
-        self.topic_id.map(|topic_id| LogKey { topic_id, partition })
+        self.topic_id.map(|topic_id| TopicIdPartition { topic_id, partition })
     }
 
     /// Returns the end offset of the records that satisfy `ottla.durability`.
@@ -101,7 +103,7 @@ impl Log {
         &mut self,
         base_offset: i64,
         last_offset: i64,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         records: [&[u8]; 2],
     ) -> Result<()> {
         let key = self.journal_key();

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_diskless::{Error, LEADER_EPOCH_GAP, Leader, LeaderLog, Leadership, LockedLog};
+use ottla_ids::LeaderEpoch;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -66,10 +67,12 @@ impl LeaderTask {
             Leadership { partition: partition.remote_id(), leader_epoch, metadata_offset };
         let mut leader =
             Leader::new(Arc::clone(&manager.journal), leadership.clone(), Arc::clone(&log));
-        let phase = match duty.is_diskless {
-            _ if partition.is_withheld() => Phase::TakingOver,
-            true => Phase::Switching,
-            false => Phase::Snapshots,
+        let phase = if partition.is_withheld() {
+            Phase::TakingOver
+        } else if duty.is_diskless {
+            Phase::Switching
+        } else {
+            Phase::Snapshots
         };
         if phase == Phase::TakingOver {
             leader.expect_take_over();
@@ -92,7 +95,7 @@ impl LeaderTask {
             retries,
             jobs,
             is_failover,
-            may_have_discarded_snapshot: leader_epoch > 0,
+            may_have_discarded_snapshot: leader_epoch > LeaderEpoch(0),
         }
     }
 
@@ -161,7 +164,7 @@ impl LeaderTask {
         let leader_epoch = self.duty.leader_epoch;
         let log_end = self.log.with_log(|log| log.log_end_offset());
         if next != Phase::Switching {
-            tracing::info!(%partition, leader_epoch, log_end, "partition taken over from the store");
+            tracing::info!(%partition, leader_epoch = leader_epoch.0, log_end, "partition taken over from the store");
         }
         Ok(())
     }
@@ -206,7 +209,7 @@ impl LeaderTask {
         self.progress.lock().phase = Phase::Diskless;
         let partition = &self.leadership.partition;
         let leader_epoch = self.duty.leader_epoch;
-        tracing::info!(%partition, leader_epoch, "partition is diskless: all acknowledged records are in object storage");
+        tracing::info!(%partition, leader_epoch = leader_epoch.0, "partition is diskless: all acknowledged records are in object storage");
         Ok(())
     }
 
@@ -279,7 +282,7 @@ impl LeaderTask {
         let Ok(stored) = self.manager.snapshots.run(describe).await else { return false };
         let leader_epoch = self.duty.leader_epoch;
         self.may_have_discarded_snapshot = stored.is_some_and(|stored| {
-            let distance = leader_epoch.saturating_sub(stored.leader_epoch);
+            let distance = leader_epoch.0.saturating_sub(stored.leader_epoch.0);
             stored.log_end > 0 && (distance == 0 || distance >= LEADER_EPOCH_GAP)
         });
         self.may_have_discarded_snapshot

@@ -5,6 +5,7 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use ottla_diskless::{Journal, JournalId, LogStore, Parts};
+use ottla_ids::BrokerEpoch;
 use ottla_metadata::config::BrokerValues;
 use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, UPLOAD_INTERVAL};
 use ottla_object_store::ObjectStore;
@@ -36,7 +37,7 @@ pub struct LogStoreParts {
     pub cluster_id: String,
     /// The broker epoch of this process. The metadata may already show the epoch of a newer
     /// process.
-    pub broker_epoch: i64,
+    pub broker_epoch: BrokerEpoch,
 }
 
 /// Manages one broker's snapshots and journal.

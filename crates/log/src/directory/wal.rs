@@ -2,8 +2,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use ottla_wal::{Journal, JournalSize, LogKey, Replay};
-use ottla_wire::Uuid;
+use ottla_wal::{Journal, JournalSize, Replay};
+use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::LogDirectory;
 use crate::error::{Error, Result};
@@ -84,7 +84,7 @@ impl LogDirectory {
     }
 
     /// Returns true if the WAL has records that may be missing from the log's segments.
-    pub(super) fn is_journaled(&self, key: LogKey) -> bool {
+    pub(super) fn is_journaled(&self, key: TopicIdPartition) -> bool {
         self.journal.as_ref().is_some_and(|folder| folder.replay.log(key).is_some())
     }
 

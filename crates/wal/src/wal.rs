@@ -12,13 +12,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use ottla_wire::Uuid;
+use ottla_wire::{TopicIdPartition, Uuid};
 use ottla_world::Disk;
 use parking_lot::{Condvar, Mutex};
 
 use super::buffer::{Append, CommitQueue, Event, Unwritten};
 use super::file::JournalFile;
-use super::layout::{CommitId, FileHeader, LogKey};
+use super::layout::{CommitId, FileHeader};
 use super::reader::Replay;
 use super::ring::Ring;
 use super::{Committed, JournalSize};
@@ -85,7 +85,7 @@ struct Next {
     /// The range to zero-fill ahead of the write.
     zeros: Option<Range<u64>>,
     commits: Vec<(Unwritten, CommitId)>,
-    pressed: Vec<LogKey>,
+    pressed: Vec<TopicIdPartition>,
 }
 
 /// Statistics since the WAL was opened.
@@ -107,11 +107,11 @@ pub struct JournalStats {
 #[derive(Debug, Default)]
 pub struct Commit {
     /// Logs with new durable records.
-    pub logs: BTreeMap<LogKey, Committed>,
+    pub logs: BTreeMap<TopicIdPartition, Committed>,
     /// Logs that should flush so that WAL files can be reused.
-    pub pressed: Vec<LogKey>,
+    pub pressed: Vec<TopicIdPartition>,
     /// Logs that must flush because the WAL had no space for their records.
-    pub refused: Vec<LogKey>,
+    pub refused: Vec<TopicIdPartition>,
     /// Entries written.
     pub entries: u64,
 }
@@ -174,7 +174,7 @@ impl Journal {
     ///
     /// # Errors
     /// Fails if the WAL has failed.
-    pub fn append(&self, key: LogKey, append: &Append<'_>) -> Result<bool> {
+    pub fn append(&self, key: TopicIdPartition, append: &Append<'_>) -> Result<bool> {
         self.require_working()?;
         let mut shared = self.shared.lock();
         let was_empty = shared.gathered.is_empty();
@@ -191,7 +191,7 @@ impl Journal {
     }
 
     /// Buffers a log event for the next commit.
-    pub fn event(&self, key: LogKey, event: Event) {
+    pub fn event(&self, key: TopicIdPartition, event: Event) {
         match event {
             Event::Truncated(offset) | Event::StartedOver(offset) => {
                 let mut shared = self.shared.lock();
@@ -210,7 +210,7 @@ impl Journal {
     }
 
     /// Releases all entries of a log whose records have been flushed or deleted.
-    pub fn release(&self, key: LogKey) {
+    pub fn release(&self, key: TopicIdPartition) {
         let mut shared = self.shared.lock();
         shared.gathered.released(key);
         let is_freed = self.ring.lock().released(key);
@@ -219,7 +219,7 @@ impl Journal {
     }
 
     /// Records that a log has flushed everything below `offset` to its segments.
-    pub fn flushed(&self, key: LogKey, offset: i64) {
+    pub fn flushed(&self, key: TopicIdPartition, offset: i64) {
         let is_freed = self.ring.lock().flushed(key, offset);
         self.freed(is_freed);
     }
@@ -337,7 +337,7 @@ impl Journal {
 
     /// Dequeues the next commits and assigns their position. If every file is in use, returns the
     /// logs that must flush instead.
-    fn take_gathered(&self) -> std::result::Result<Next, Vec<LogKey>> {
+    fn take_gathered(&self) -> std::result::Result<Next, Vec<TopicIdPartition>> {
         // Hold both locks, so that a concurrent release finds the log in either the buffer or the
         // ring.
         let mut shared = self.shared.lock();
@@ -371,7 +371,7 @@ impl Journal {
         Ok(Next { slot, start, header, zeros, commits, pressed: ring.pressed() })
     }
 
-    fn written(&self, commits: Vec<Unwritten>, pressed: Vec<LogKey>) -> Commit {
+    fn written(&self, commits: Vec<Unwritten>, pressed: Vec<TopicIdPartition>) -> Commit {
         let mut outcome = Commit { pressed, ..Commit::default() };
         let mut len = 0;
         for commit in &commits {

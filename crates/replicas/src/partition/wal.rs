@@ -10,7 +10,8 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use ottla_log::{Commit, Error, Journal, JournalStats, Log, LogKey};
+use ottla_log::{Commit, Error, Journal, JournalStats, Log};
+use ottla_wire::TopicIdPartition;
 use ottla_world::Clock;
 use parking_lot::Mutex;
 
@@ -35,7 +36,7 @@ struct Committer {
 
 /// The partitions, by WAL key.
 #[derive(Debug, Default)]
-struct Members(Mutex<HashMap<LogKey, Weak<Partition>>>);
+struct Members(Mutex<HashMap<TopicIdPartition, Weak<Partition>>>);
 
 /// The state of a commit thread.
 struct CommitThread {
@@ -80,12 +81,12 @@ impl Journals {
 
     /// Registers a partition to be notified of commits.
     pub(crate) fn join(&self, partition: &Arc<Partition>) {
-        self.members.0.lock().insert(partition.journal_key(), Arc::downgrade(partition));
+        self.members.0.lock().insert(partition.key(), Arc::downgrade(partition));
     }
 
     /// Unregisters a partition.
     pub(crate) fn leave(&self, partition: &Partition) {
-        self.members.0.lock().remove(&partition.journal_key());
+        self.members.0.lock().remove(&partition.key());
     }
 
     /// Returns each directory's WAL statistics and total commit time.
@@ -127,10 +128,10 @@ impl Committer {
 impl CommitThread {
     fn run(self) {
         while self.journal.wait() {
-            let begun = self.clock.monotonic();
+            let begun = self.clock.monotonic_time();
             match self.journal.commit() {
                 Ok(commit) => {
-                    let took = self.clock.monotonic().saturating_sub(begun);
+                    let took = self.clock.monotonic_time().duration_since(begun);
                     let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
                     self.commit_nanos.fetch_add(nanos, Ordering::Relaxed);
                     self.tell(&commit);
@@ -159,7 +160,7 @@ impl CommitThread {
         }
     }
 
-    fn member(&self, key: LogKey) -> Option<Arc<Partition>> {
+    fn member(&self, key: TopicIdPartition) -> Option<Arc<Partition>> {
         let partition = self.members.0.lock().get(&key).and_then(Weak::upgrade);
         // A partition that moves to another directory has the same key in both WALs.
         partition.filter(|partition| partition.directory() == self.directory)
@@ -168,7 +169,7 @@ impl CommitThread {
     /// Takes the partitions that rely on a failed WAL offline.
     fn fail(&self, error: &Error) {
         self.states.report(self.directory, error);
-        let members: Vec<LogKey> = self.members.0.lock().keys().copied().collect();
+        let members: Vec<TopicIdPartition> = self.members.0.lock().keys().copied().collect();
         let partitions = members.into_iter().filter_map(|key| self.member(key));
         let relying =
             partitions.filter(|each| each.with_log(|log| log.is_journaled()) == Some(true));

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_diskless::{LogStore, Parts, Stored};
+use ottla_ids::BrokerEpoch;
 use ottla_log::Appended;
 use ottla_metadata::MetadataDelta;
 use ottla_metadata::config::tiering::DISKLESS_ENABLE;
@@ -62,7 +63,7 @@ impl Host {
         let image = delta.image(self.fixture.image.provenance);
         let mut fixture =
             Fixture::on(disk, Arc::new(ManualClock::new(START_MS)), &["/data"], image);
-        let broker_epoch = 2 + i64::from(self.partition.leader().1);
+        let broker_epoch = 2 + i64::from(self.partition.leader().1.0);
         self.bucket.attach_all(fixture.partitions(), broker_epoch, &[]);
         fixture.apply(records.iter().cloned().chain([self.election(BROKER, true)]));
         let partition = fixture.partition("t", 0);
@@ -72,7 +73,7 @@ impl Host {
     /// Closes the logs without a final snapshot and restarts on the same disk.
     async fn restart(self) -> Self {
         self.fixture.partitions().stop_remote_storage().await;
-        self.fixture.partitions().shutdown(1, START_MS);
+        self.fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
         self.fixture.disk.crash();
         self.successor(self.fixture.disk.clone(), &[])
     }

@@ -1,4 +1,6 @@
 //! Tests of tiered logs with a WAL, crashing the machine at every disk operation.
+use ottla_ids::LeaderEpoch;
+
 use super::{NOW, TestDirectory, everything, new_disk};
 use crate::{EpochStart, Log, Tiering};
 
@@ -20,7 +22,7 @@ fn tiered(seed: u64) -> TestDirectory {
         if offset % 3 == 0 {
             place.logs[0].roll(NOW).unwrap();
         }
-        place.append(0, offset / 3, "value");
+        place.append(0, LeaderEpoch(offset / 3), "value");
     }
     place.logs[0].update_high_watermark(11).unwrap();
     place.logs[0].increment_log_start_offset(1).unwrap();
@@ -35,7 +37,7 @@ fn restarted(place: TestDirectory, seed: u64) -> TestDirectory {
 }
 
 fn epochs(log: &Log) -> Vec<(i32, i64)> {
-    let pair = |epoch: &EpochStart| (epoch.leader_epoch, epoch.start_offset);
+    let pair = |epoch: &EpochStart| (epoch.leader_epoch.0, epoch.start_offset);
     log.leader_epochs().iter().map(pair).collect()
 }
 
