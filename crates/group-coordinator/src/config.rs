@@ -1,5 +1,6 @@
 //! Broker settings for groups and committed offsets.
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::{BrokerValues, list_items};
 use ottla_state_machine::Millis;
 
@@ -55,7 +56,7 @@ impl Default for Config {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerConfig {
     /// `node.id`
-    pub broker_id: i32,
+    pub broker_id: NodeId,
     /// `group.consumer.session.timeout.ms`
     pub session_timeout_ms: i32,
     /// `group.consumer.heartbeat.interval.ms`
@@ -76,7 +77,7 @@ pub struct ConsumerConfig {
 impl Default for ConsumerConfig {
     fn default() -> Self {
         Self {
-            broker_id: 0,
+            broker_id: NodeId(0),
             session_timeout_ms: 45_000,
             heartbeat_interval_ms: 5_000,
             max_size: i32::MAX,
@@ -89,7 +90,7 @@ impl Default for ConsumerConfig {
 }
 
 impl ConsumerConfig {
-    fn of(values: &BrokerValues, broker_id: i32) -> Self {
+    fn of(values: &BrokerValues, broker_id: NodeId) -> Self {
         let assignors = values.text("group.consumer.assignors").unwrap_or_default();
         let migration = values.text("group.consumer.migration.policy");
         Self {
@@ -191,7 +192,7 @@ impl Migration {
 impl Config {
     /// Reads a broker's static group settings. Groups look up dynamic settings in the metadata.
     #[must_use]
-    pub fn of(values: &BrokerValues, broker_id: i32) -> Self {
+    pub fn of(values: &BrokerValues, broker_id: NodeId) -> Self {
         Self {
             group_min_session_timeout_ms: values.int("group.min.session.timeout.ms"),
             group_max_session_timeout_ms: values.int("group.max.session.timeout.ms"),

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
 use ottla_state_machine::{Answer, Decision, Machine, Millis, Offset, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::OffsetCommitKey;
 
@@ -32,16 +33,16 @@ pub struct GroupCoordinator {
     hidden: BTreeMap<String, Group>,
     /// Groups with deadlines, ordered by wake-up time. The wake-up time is never later than the
     /// group's earliest deadline.
-    wakes: BTreeSet<(Millis, String)>,
+    wakes: BTreeSet<(MonotonicMillis, String)>,
     offsets: Offsets,
     metadata: Metadata,
     /// Recent rebalances of each group.
     histories: BTreeMap<String, History>,
     work: GroupCounters,
     /// When the partition was loaded. Rebalance histories start at this time.
-    started_at: Option<Millis>,
+    started_at: Option<MonotonicMillis>,
     /// When to next scan for expired offsets. `None` until the first `expire`.
-    next_offset_check: Option<Millis>,
+    next_offset_check: Option<MonotonicMillis>,
     /// Wall-clock time minus monotonic time.
     wall_clock_lead: Millis,
 }
@@ -90,16 +91,16 @@ enum SoftChange {
     RenewSession {
         group_id: String,
         member_id: String,
-        deadline: Millis,
+        deadline: MonotonicMillis,
     },
-    CheckOffsetsAt(Millis),
+    CheckOffsetsAt(MonotonicMillis),
     Rebalance {
         group_id: String,
         events: Vec<Event>,
     },
     ForgetHistory(String),
     Worked(GroupCounters),
-    Started(Millis),
+    Started(MonotonicMillis),
 }
 
 impl Touch {
@@ -107,7 +108,7 @@ impl Touch {
         Self(SoftChange::PutGroup(Box::new(group)))
     }
 
-    pub(crate) fn renew_session(group_id: &str, member: &Member, now: Millis) -> Self {
+    pub(crate) fn renew_session(group_id: &str, member: &Member, now: MonotonicMillis) -> Self {
         Self(SoftChange::RenewSession {
             group_id: group_id.to_owned(),
             member_id: member.id.clone(),
@@ -144,7 +145,7 @@ impl Touch {
         (work != GroupCounters::default()).then_some(Self(SoftChange::Worked(work)))
     }
 
-    pub(crate) fn check_offsets_at(at: Millis) -> Self {
+    pub(crate) fn check_offsets_at(at: MonotonicMillis) -> Self {
         Self(SoftChange::CheckOffsetsAt(at))
     }
 }
@@ -156,7 +157,7 @@ impl Machine for GroupCoordinator {
     type Touch = Touch;
 
     /// Handles a request that has passed the validation in [`Request::refusal`].
-    fn decide(&self, token: Token, request: Request, now: Millis) -> Decision<Self> {
+    fn decide(&self, token: Token, request: Request, now: MonotonicMillis) -> Decision<Self> {
         let Request { caller, body } = request;
         match body {
             Body::JoinGroup(request) => self.join_group(token, &caller, &request, now),
@@ -209,7 +210,7 @@ impl Machine for GroupCoordinator {
         }
     }
 
-    fn expire(&self, now: Millis) -> Decision<Self> {
+    fn expire(&self, now: MonotonicMillis) -> Decision<Self> {
         let Some(next_offset_check) = self.next_offset_check else { return self.start(now) };
         let mut decision = Decision::nothing();
         let due = self.wakes.iter().take_while(|(at, _)| *at <= now);
@@ -229,8 +230,10 @@ impl Machine for GroupCoordinator {
         decision
     }
 
-    fn next_deadline(&self) -> Option<Millis> {
-        let Some(next_offset_check) = self.next_offset_check else { return Some(Millis::MIN) };
+    fn next_deadline(&self) -> Option<MonotonicMillis> {
+        let Some(next_offset_check) = self.next_offset_check else {
+            return Some(MonotonicMillis(i64::MIN));
+        };
         let wake = self.wakes.first().map(|(at, _)| *at);
         Some(wake.map_or(next_offset_check, |at| at.min(next_offset_check)))
     }
@@ -435,21 +438,21 @@ impl GroupCoordinator {
     }
 
     /// Returns the time at which rebalance histories start.
-    pub(crate) fn started_at(&self) -> Option<Millis> {
+    pub(crate) fn started_at(&self) -> Option<MonotonicMillis> {
         self.started_at
     }
 
-    pub(crate) fn draft(&self, group: ClassicGroup, now: Millis) -> Draft<'_> {
+    pub(crate) fn draft(&self, group: ClassicGroup, now: MonotonicMillis) -> Draft<'_> {
         Draft::new(&self.config, now, self.wall_time(now), group)
     }
 
     /// Converts the monotonic time `now` to wall-clock time, for writing or comparing with
     /// timestamps in records.
-    pub(crate) fn wall_time(&self, now: Millis) -> Millis {
-        now.saturating_add(self.wall_clock_lead)
+    pub(crate) fn wall_time(&self, now: MonotonicMillis) -> Millis {
+        now.0.saturating_add(self.wall_clock_lead)
     }
 
-    fn start(&self, now: Millis) -> Decision<Self> {
+    fn start(&self, now: MonotonicMillis) -> Decision<Self> {
         let mut decision = Decision::nothing();
         for group in self.groups() {
             decision.extend(match group {
@@ -464,7 +467,7 @@ impl GroupCoordinator {
         decision
     }
 
-    pub(crate) fn next_check_after(&self, now: Millis) -> Millis {
+    pub(crate) fn next_check_after(&self, now: MonotonicMillis) -> MonotonicMillis {
         now.saturating_add(self.config.offsets_retention_check_interval_ms)
     }
 

@@ -5,28 +5,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_wire::Uuid;
+use ottla_wire::TopicIdPartition;
 
 /// The assignor name reported by ShareGroupDescribe.
 pub(crate) const NAME: &str = "simple";
-
-type Partition = (Uuid, i32);
 
 /// Returns the assignment as (member, partition) pairs. `is_current` reports whether a partition is
 /// currently assigned to a member.
 pub(crate) fn assign<'a>(
     members: &[&'a str],
-    partitions: &[Partition],
-    is_current: impl Fn(&str, Partition) -> bool,
-) -> Vec<(&'a str, Partition)> {
+    partitions: &[TopicIdPartition],
+    is_current: impl Fn(&str, TopicIdPartition) -> bool,
+) -> Vec<(&'a str, TopicIdPartition)> {
     if members.is_empty() || partitions.is_empty() {
         return Vec::new();
     }
     let sharing = members.len().div_ceil(partitions.len());
     let total = sharing * partitions.len();
-    let mut owners: BTreeMap<Partition, usize> =
+    let mut owners: BTreeMap<TopicIdPartition, usize> =
         partitions.iter().map(|partition| (*partition, 0)).collect();
-    let mut assigned: Vec<BTreeSet<Partition>> = vec![BTreeSet::new(); members.len()];
+    let mut assigned: Vec<BTreeSet<TopicIdPartition>> = vec![BTreeSet::new(); members.len()];
     // The remaining quota of each member.
     let bound = |index: usize| (total * index).div_ceil(members.len());
     let mut room: Vec<usize> =

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_wire::Uuid;
+use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::{GroupSpec, Subscriber};
 use crate::consumer::Assignment;
@@ -20,20 +20,21 @@ struct Quotas {
 pub(super) fn assign(spec: &GroupSpec) -> BTreeMap<String, Assignment> {
     let Some(first) = spec.members.values().next() else { return BTreeMap::new() };
     let topics = &first.topics;
-    let all: Vec<(Uuid, i32)> = topics
+    let all: Vec<TopicIdPartition> = topics
         .iter()
         .flat_map(|topic| {
-            (0..spec.partition_count(topic)).map(move |partition| (*topic, partition))
+            (0..spec.partition_count(topic))
+                .map(move |partition| TopicIdPartition::new(*topic, partition))
         })
         .collect();
     let count = all.len();
     let members = spec.members.len();
     let mut quotas =
         Quotas { each: count / members, extra: count % members, members_left: members };
-    let mut free: BTreeSet<(Uuid, i32)> = all.into_iter().collect();
+    let mut free: BTreeSet<TopicIdPartition> = all.into_iter().collect();
     for (topic, partitions) in spec.members.values().flat_map(|member| member.current.iter()) {
         for partition in partitions {
-            free.remove(&(*topic, *partition));
+            free.remove(&TopicIdPartition::new(*topic, *partition));
         }
     }
     let mut assignments = BTreeMap::new();
@@ -48,8 +49,8 @@ pub(super) fn assign(spec: &GroupSpec) -> BTreeMap<String, Assignment> {
     let mut free = free.into_iter();
     for (id, room) in unfilled {
         let Some(assignment) = assignments.get_mut(id) else { continue };
-        for (topic, partition) in free.by_ref().take(room) {
-            assignment.entry(topic).or_default().insert(partition);
+        for TopicIdPartition { topic_id, partition } in free.by_ref().take(room) {
+            assignment.entry(topic_id).or_default().insert(partition);
         }
     }
     assignments
@@ -60,7 +61,7 @@ fn keep(
     member: &Subscriber,
     topics: &BTreeSet<Uuid>,
     quotas: &mut Quotas,
-    free: &mut BTreeSet<(Uuid, i32)>,
+    free: &mut BTreeSet<TopicIdPartition>,
 ) -> (Assignment, usize) {
     let mut has_extra = quotas.extra > 0;
     let mut room = quotas.each + usize::from(has_extra);
@@ -71,7 +72,7 @@ fn keep(
                 room -= 1;
                 kept.entry(*topic).or_default().insert(*partition);
             } else {
-                free.insert((*topic, *partition));
+                free.insert(TopicIdPartition::new(*topic, *partition));
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Classic group timeouts: member sessions, and the join and sync phases of a rebalance.
 
-use ottla_state_machine::{Decision, Millis};
+use ottla_state_machine::Decision;
+use ottla_time::MonotonicMillis;
 
 use super::{ClassicGroup, Draft, JoinDeadline, State};
 use crate::coordinator::GroupCoordinator;
@@ -18,7 +19,11 @@ enum Due {
 
 impl GroupCoordinator {
     /// Handles a group's expired deadlines.
-    pub(crate) fn expire_classic_group(&self, group: &ClassicGroup, now: Millis) -> Decision<Self> {
+    pub(crate) fn expire_classic_group(
+        &self,
+        group: &ClassicGroup,
+        now: MonotonicMillis,
+    ) -> Decision<Self> {
         let mut draft = self.draft(group.clone(), now);
         for (_, due) in group.due(now) {
             draft.expire(&due);
@@ -30,7 +35,11 @@ impl GroupCoordinator {
     /// Starts the timers of a loaded group, with a fresh session for every member. A group that
     /// exceeds `group.max.size` rebalances, and the last members to rejoin are rejected. A group
     /// that had a rebalance pending also rebalances.
-    pub(crate) fn start_classic_group(&self, group: &ClassicGroup, now: Millis) -> Decision<Self> {
+    pub(crate) fn start_classic_group(
+        &self,
+        group: &ClassicGroup,
+        now: MonotonicMillis,
+    ) -> Decision<Self> {
         let mut draft = self.draft(group.clone(), now);
         for member_id in group.members.keys() {
             if let Some(deadline) = draft.session_deadline(member_id) {
@@ -53,7 +62,7 @@ impl GroupCoordinator {
 
 impl ClassicGroup {
     /// Returns the expired deadlines, earliest first.
-    fn due(&self, now: Millis) -> Vec<(Millis, Due)> {
+    fn due(&self, now: MonotonicMillis) -> Vec<(MonotonicMillis, Due)> {
         let pending = self
             .pending_joins
             .iter()
@@ -63,7 +72,7 @@ impl ClassicGroup {
         });
         let join = self.join_deadline.map(|deadline| (deadline.at(), Due::JoinPhase));
         let sync = self.sync_deadline.map(|until| (until, Due::SyncPhase));
-        let mut due: Vec<(Millis, Due)> =
+        let mut due: Vec<(MonotonicMillis, Due)> =
             pending.chain(sessions).chain(join).chain(sync).filter(|(at, _)| *at <= now).collect();
         due.sort();
         due

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::GroupMetadataValue;
 
@@ -53,13 +54,13 @@ impl State {
 pub(super) enum JoinDeadline {
     /// The initial delay of a new group (`group.initial.rebalance.delay.ms`). A member that joins
     /// within `delay_ms` extends the delay, until `remaining_ms` is used up.
-    Initial { at: Millis, delay_ms: i32, remaining_ms: i32 },
+    Initial { at: MonotonicMillis, delay_ms: i32, remaining_ms: i32 },
     /// Expires after the longest rebalance timeout of any member.
-    Rejoin { at: Millis },
+    Rejoin { at: MonotonicMillis },
 }
 
 impl JoinDeadline {
-    pub(super) fn at(self) -> Millis {
+    pub(super) fn at(self) -> MonotonicMillis {
         match self {
             Self::Initial { at, .. } | Self::Rejoin { at } => at,
         }
@@ -86,19 +87,19 @@ pub(crate) struct ClassicGroup {
     /// Member ids by group instance id.
     pub(super) static_members: OrdMap<String, String>,
     /// Member IDs that have been issued but not yet used to join, each with its deadline.
-    pub(super) pending_joins: OrdMap<String, Millis>,
+    pub(super) pending_joins: OrdMap<String, MonotonicMillis>,
     /// Members of this generation that have not synced yet.
     pub(super) pending_syncs: OrdSet<String>,
     pub(super) supported: SupportedProtocols,
     /// Subscribed topics, or `None` if the coordinator cannot parse the members' metadata.
     pub(super) subscribed: Option<Arc<BTreeSet<String>>>,
     pub(super) join_deadline: Option<JoinDeadline>,
-    pub(super) sync_deadline: Option<Millis>,
+    pub(super) sync_deadline: Option<MonotonicMillis>,
     pub(super) new_member_added: bool,
     pub(super) awaiting_joins: usize,
     /// Lower bound on the group's deadlines. It is recomputed when it expires, not when a deadline
     /// is extended.
-    pub(super) wake_at: Option<Millis>,
+    pub(super) wake_at: Option<MonotonicMillis>,
 }
 
 impl ClassicGroup {
@@ -207,7 +208,7 @@ impl ClassicGroup {
         self.state == State::Empty
     }
 
-    pub(crate) fn wake_at(&self) -> Option<Millis> {
+    pub(crate) fn wake_at(&self) -> Option<MonotonicMillis> {
         self.wake_at
     }
 
@@ -311,7 +312,7 @@ impl ClassicGroup {
     }
 
     /// Renews the session of a member.
-    pub(crate) fn renew_session(&mut self, member_id: &str, deadline: Millis) {
+    pub(crate) fn renew_session(&mut self, member_id: &str, deadline: MonotonicMillis) {
         self.update(member_id, |member| member.session_deadline = Some(deadline));
     }
 
@@ -325,17 +326,17 @@ impl ClassicGroup {
         self.wake_by(Some(deadline.at()));
     }
 
-    pub(super) fn set_sync_deadline(&mut self, at: Millis) {
+    pub(super) fn set_sync_deadline(&mut self, at: MonotonicMillis) {
         self.sync_deadline = Some(at);
         self.wake_by(Some(at));
     }
 
-    pub(super) fn expect_join(&mut self, member_id: String, until: Millis) {
+    pub(super) fn expect_join(&mut self, member_id: String, until: MonotonicMillis) {
         self.pending_joins.insert(member_id, until);
         self.wake_by(Some(until));
     }
 
-    fn wake_by(&mut self, deadline: Option<Millis>) {
+    fn wake_by(&mut self, deadline: Option<MonotonicMillis>) {
         self.wake_at = match (self.wake_at, deadline) {
             (Some(wake_at), Some(deadline)) => Some(wake_at.min(deadline)),
             (wake_at, deadline) => wake_at.or(deadline),

@@ -3,7 +3,8 @@
 //! A heartbeat renews the member's session and tells the member when it must rejoin. Version 3 adds
 //! static members.
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 
@@ -17,7 +18,7 @@ impl GroupCoordinator {
         &self,
         token: Token,
         request: &HeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let result = match self.group(&request.group_id) {
             None | Some(Group::Share(_) | Group::Streams(_)) => Err(ErrorCode::UnknownMemberId),
@@ -37,7 +38,7 @@ impl GroupCoordinator {
         &self,
         group: &ClassicGroup,
         request: &HeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<(ErrorCode, Decision<Self>), ErrorCode> {
         let member =
             group.validate_member(&request.member_id, request.group_instance_id.as_deref())?;

@@ -6,7 +6,8 @@
 //! - v5 adds static members (KIP-345).
 //! - v9 lets a restarted static leader skip the assignment (KIP-814).
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::JoinGroupRequest;
 
@@ -45,7 +46,7 @@ impl GroupCoordinator {
         token: Token,
         caller: &Caller,
         request: &JoinGroupRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let waiting = Waiting { token, api_version: caller.api_version };
         match self.group(&request.group_id) {
@@ -76,7 +77,7 @@ impl GroupCoordinator {
         caller: &Caller,
         request: &JoinGroupRequest,
         mut records: Vec<Record>,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let group = ClassicGroup::empty(request.group_id.clone(), Some(self.wall_time(now)));
         let mut decision = self.join_classic_group(waiting, caller, request, group, now);
@@ -94,7 +95,7 @@ impl GroupCoordinator {
         group: &ConsumerGroup,
         caller: &Caller,
         request: &JoinGroupRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         match self.join_consumer_group(group, caller, request, now) {
             Ok((decision, Joined::Answer(response))) => {
@@ -114,7 +115,7 @@ impl GroupCoordinator {
         caller: &Caller,
         request: &JoinGroupRequest,
         group: ClassicGroup,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let mut draft = self.draft(group, now);
         if let Err(Refusal(error, member_id)) = draft.join(&Join { waiting, caller, request }) {
@@ -262,8 +263,12 @@ impl Draft<'_> {
             self.group.protocol_type = Some(join.request.protocol_type.clone());
         }
         let mut member = Member::joining(member_id, join.caller, join.request);
-        let client = (member.id.as_str(), member.client_id.as_str(), member.client_host.as_str());
-        self.note(CauseKind::MemberJoined.by(client, join.reason()));
+        self.note(CauseKind::MemberJoined.by(
+            &member.id,
+            &member.client_id,
+            &member.client_host,
+            join.reason(),
+        ));
         member.awaiting_join = Some(join.waiting);
         member.session_deadline = Some(self.after(NEW_MEMBER_JOIN_TIMEOUT_MS));
         self.group.insert(member);

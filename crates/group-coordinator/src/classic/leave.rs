@@ -5,7 +5,8 @@
 //!   how administrators remove them.
 //! - v5 adds a reason.
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::leave_group_request::MemberIdentity;
 use ottla_wire::messages::leave_group_response::MemberResponse;
@@ -24,7 +25,7 @@ impl GroupCoordinator {
         token: Token,
         caller: &Caller,
         request: LeaveGroupRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let members = leaving_members(caller, request.member_id, request.members);
         let (results, decision) = match self.group(&request.group_id) {
@@ -43,7 +44,7 @@ impl GroupCoordinator {
         &self,
         group: &ClassicGroup,
         members: &[MemberIdentity],
-        now: Millis,
+        now: MonotonicMillis,
     ) -> (Vec<Result<(), ErrorCode>>, Decision<Self>) {
         let mut draft = self.draft(group.clone(), now);
         let results = draft.leave(members);

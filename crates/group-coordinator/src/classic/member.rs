@@ -3,7 +3,8 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use ottla_state_machine::{Millis, Token};
+use ottla_state_machine::Token;
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::JoinGroupRequest;
 use ottla_wire::messages::group_metadata_value::MemberMetadata;
 
@@ -39,7 +40,7 @@ pub(crate) struct Member {
     pub(crate) is_new: bool,
     /// When the session expires. `None` before the coordinator has started and while a pending
     /// request keeps the member alive.
-    pub(crate) session_deadline: Option<Millis>,
+    pub(crate) session_deadline: Option<MonotonicMillis>,
     pub(crate) awaiting_join: Option<Waiting>,
     pub(crate) awaiting_sync: Option<Waiting>,
 }

@@ -6,6 +6,7 @@
 //! sent once the decision's records are committed.
 
 use ottla_state_machine::{Answer, Decision, Millis};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::group_explanation::Cause;
 use ottla_wire::messages::group_metadata_value::MemberMetadata;
@@ -27,7 +28,7 @@ const NO_MEMBER_JOINED_PAUSE_MS: i32 = 100;
 pub(crate) struct Draft<'a> {
     pub(super) config: &'a Config,
     /// Monotonic time, used for deadlines.
-    pub(super) now: Millis,
+    pub(super) now: MonotonicMillis,
     /// Wall-clock time, used in records.
     pub(super) wall_time: Millis,
     pub(super) group: ClassicGroup,
@@ -41,7 +42,7 @@ pub(crate) struct Draft<'a> {
 impl<'a> Draft<'a> {
     pub(crate) fn new(
         config: &'a Config,
-        now: Millis,
+        now: MonotonicMillis,
         wall_time: Millis,
         group: ClassicGroup,
     ) -> Self {
@@ -67,7 +68,7 @@ impl<'a> Draft<'a> {
         let member = self.group.member(member_id);
         let (client_id, host) = member
             .map_or(("", ""), |member| (member.client_id.as_str(), member.client_host.as_str()));
-        self.causes.push(kind.by((member_id, client_id, host), reason));
+        self.causes.push(kind.by(member_id, client_id, host, reason));
     }
 
     /// Records in the history that the rebalance is complete.
@@ -91,7 +92,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns the deadline `timeout_ms` from now. A negative timeout expires immediately.
-    pub(super) fn after(&self, timeout_ms: i32) -> Millis {
+    pub(super) fn after(&self, timeout_ms: i32) -> MonotonicMillis {
         self.now.saturating_add(Millis::from(timeout_ms.max(0)))
     }
 
@@ -158,7 +159,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns the deadline that the member's session would have if it were renewed now.
-    pub(super) fn session_deadline(&self, member_id: &str) -> Option<Millis> {
+    pub(super) fn session_deadline(&self, member_id: &str) -> Option<MonotonicMillis> {
         self.group.member(member_id).map(|member| self.after(member.session_timeout_ms))
     }
 

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 
@@ -26,7 +27,7 @@ impl GroupCoordinator {
         token: Token,
         caller: &Caller,
         request: &SyncGroupRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         match self.group(&request.group_id).filter(|group| !group.is_empty()) {
             None | Some(Group::Share(_) | Group::Streams(_)) => {
@@ -47,7 +48,7 @@ impl GroupCoordinator {
         caller: &Caller,
         group: &ClassicGroup,
         request: &SyncGroupRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         if let Err(error) = group.validate_sync(request) {
             return refuse_sync(token, error);

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use ottla_state_machine::{Answer, Decision, Millis};
+use ottla_time::MonotonicMillis;
 use ottla_wire::group_explanation::Cause;
 use ottla_wire::messages::consumer_group_target_assignment_member_value::TopicPartition;
 use ottla_wire::messages::{
@@ -26,7 +27,7 @@ pub(crate) struct Draft<'a> {
     pub(super) config: &'a Config,
     pub(super) metadata: &'a Metadata,
     /// Monotonic time, used for deadlines.
-    pub(super) now: Millis,
+    pub(super) now: MonotonicMillis,
     /// Wall-clock time, used in records.
     pub(super) wall_time: Millis,
     pub(super) group: ConsumerGroup,
@@ -43,7 +44,7 @@ pub(crate) struct Draft<'a> {
 impl<'a> Draft<'a> {
     pub(super) fn new(
         coordinator: &'a GroupCoordinator,
-        now: Millis,
+        now: MonotonicMillis,
         group: ConsumerGroup,
     ) -> Self {
         Self {
@@ -62,8 +63,7 @@ impl<'a> Draft<'a> {
 
     /// Records a rebalance cause attributed to a member.
     pub(super) fn note_member(&mut self, kind: CauseKind, member: &Member, reason: &str) {
-        let member = (member.id.as_str(), member.client_id.as_str(), member.client_host.as_str());
-        self.causes.push(kind.by(member, reason));
+        self.causes.push(kind.by(&member.id, &member.client_id, &member.client_host, reason));
     }
 
     /// Returns the events for the rebalance history. A rebalance lasts from a group epoch bump
@@ -113,7 +113,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns the deadline `timeout_ms` from now. A negative timeout expires immediately.
-    pub(super) fn after(&self, timeout_ms: i32) -> Millis {
+    pub(super) fn after(&self, timeout_ms: i32) -> MonotonicMillis {
         self.now.saturating_add(Millis::from(timeout_ms.max(0)))
     }
 

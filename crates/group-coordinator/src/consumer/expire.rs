@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ottla_state_machine::{Decision, Millis};
+use ottla_state_machine::Decision;
+use ottla_time::MonotonicMillis;
 
 use super::draft::Draft;
 use super::state::ConsumerGroup;
@@ -14,7 +15,7 @@ impl GroupCoordinator {
     pub(crate) fn expire_consumer_group(
         &self,
         group: &ConsumerGroup,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let mut draft = Draft::new(self, now, group.clone());
         let mut overdue = BTreeSet::new();
@@ -36,7 +37,7 @@ impl GroupCoordinator {
     pub(crate) fn start_consumer_group(
         &self,
         group: &ConsumerGroup,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let mut draft = Draft::new(self, now, group.clone());
         let deadline = draft.after(draft.settings().session_timeout_ms);

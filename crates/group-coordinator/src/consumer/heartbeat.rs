@@ -8,7 +8,8 @@
 
 use std::sync::Arc;
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions as Claimed;
 use ottla_wire::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use ottla_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
@@ -33,7 +34,7 @@ impl GroupCoordinator {
         token: Token,
         caller: &Caller,
         request: &ConsumerGroupHeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let decided = match request.member_epoch {
             LEAVE | LEAVE_STATIC => self.leave_consumer_group(token, request, now),
@@ -47,7 +48,7 @@ impl GroupCoordinator {
         token: Token,
         caller: &Caller,
         request: &ConsumerGroupHeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<Decision<Self>, Refusal> {
         let mut draft = self.draft_for_heartbeat(request, now)?;
         let response = draft.heartbeat(caller, request)?;
@@ -60,7 +61,7 @@ impl GroupCoordinator {
     fn draft_for_heartbeat(
         &self,
         request: &ConsumerGroupHeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<Draft<'_>, Refusal> {
         let joins = request.member_epoch == 0;
         match self.group(&request.group_id) {

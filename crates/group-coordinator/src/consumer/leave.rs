@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
@@ -21,7 +22,7 @@ impl GroupCoordinator {
         &self,
         token: Token,
         request: &ConsumerGroupHeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<Decision<Self>, Refusal> {
         let group = match self.group(&request.group_id) {
             Some(Group::Consumer(group)) => group,
@@ -136,9 +137,12 @@ impl<'a> Draft<'a> {
 
 impl ConsumerGroup {
     /// Returns the members that have timed out, each with the cause.
-    pub(super) fn overdue(&self, now: Millis) -> BTreeMap<String, (CauseKind, &'static str)> {
+    pub(super) fn overdue(
+        &self,
+        now: MonotonicMillis,
+    ) -> BTreeMap<String, (CauseKind, &'static str)> {
         let due = self.soft.due(now).filter_map(|(member_id, timers)| {
-            let has_passed = |at: Option<Millis>| at.is_some_and(|at| at <= now);
+            let has_passed = |at: Option<MonotonicMillis>| at.is_some_and(|at| at <= now);
             let member = self.member(member_id)?;
             let has_not_revoked =
                 timers.revocation.is_some_and(|(at, epoch)| at <= now && member.epoch == epoch);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::draft::Draft;
@@ -95,7 +95,11 @@ impl ConsumerGroup {
     }
 
     /// Returns the tombstones that delete the group.
-    pub(crate) fn tombstones(&self, coordinator: &GroupCoordinator, now: Millis) -> Vec<Record> {
+    pub(crate) fn tombstones(
+        &self,
+        coordinator: &GroupCoordinator,
+        now: MonotonicMillis,
+    ) -> Vec<Record> {
         let mut draft = Draft::new(coordinator, now, self.clone());
         draft.forget_group();
         draft.records

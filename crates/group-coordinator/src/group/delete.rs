@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::delete_groups_response::DeletableGroupResult;
 use ottla_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
@@ -17,7 +18,7 @@ impl GroupCoordinator {
         &self,
         token: Token,
         request: &DeleteGroupsRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         if let [group_id] = &request.groups_names[..]
             && let Some(Group::Share(group)) = self.group(group_id)
@@ -55,7 +56,7 @@ impl GroupCoordinator {
 
     /// Returns the tombstones for a group that has no members or offsets. They also delete any
     /// streams group that it shadows, which would otherwise reappear with stale members.
-    pub(crate) fn group_tombstones(&self, group: &Group, now: Millis) -> Vec<Record> {
+    pub(crate) fn group_tombstones(&self, group: &Group, now: MonotonicMillis) -> Vec<Record> {
         let mut tombstones = match group {
             Group::Classic(group) => vec![Record::group_tombstone(&group.id)],
             Group::Consumer(group) => group.tombstones(self, now),

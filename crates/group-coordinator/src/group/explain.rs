@@ -1,7 +1,8 @@
 //! Reports details about a group that the Kafka protocol does not expose, for clients that request
 //! them.
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::GroupExplanation;
 use ottla_wire::group_explanation::{ExplainedOffset, ExplainedTopic, Rebalance};
 
@@ -18,18 +19,18 @@ impl GroupCoordinator {
         &self,
         token: Token,
         group_id: &str,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let explanation = self.group(group_id).map(|group| self.explanation_of(group, now));
         Decision::answer(token, Response::GroupExplained(explanation.map(Box::new)))
     }
 
-    fn explanation_of(&self, group: &Group, now: Millis) -> GroupExplanation {
+    fn explanation_of(&self, group: &Group, now: MonotonicMillis) -> GroupExplanation {
         // Histories use monotonic time, so that a wall-clock jump does not affect durations.
         let rebalances =
             self.history_of(group.id()).into_iter().flat_map(|history| history.rebalances()).map(
                 |rebalance| Rebalance {
-                    began_at_ms: self.wall_time(rebalance.began_at_ms),
+                    began_at_ms: self.wall_time(MonotonicMillis(rebalance.began_at_ms)),
                     ..rebalance.clone()
                 },
             );
@@ -53,7 +54,7 @@ impl GroupCoordinator {
         topic: &str,
         partition: i32,
         committed: &Committed,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> ExplainedOffset {
         let is_in_use = group.is_subscribed_to(topic)
             || self.offsets().pending().has(group.id(), topic, partition);

@@ -1,6 +1,7 @@
 //! The group types and the operations they have in common.
 
 use ottla_state_machine::{Answer, Millis};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
 use ottla_wire::{ErrorCode, Uuid};
 
@@ -131,7 +132,7 @@ impl Group {
         }
     }
 
-    pub(crate) fn wake_at(&self) -> Option<Millis> {
+    pub(crate) fn wake_at(&self) -> Option<MonotonicMillis> {
         match self {
             Self::Classic(group) => group.wake_at(),
             Self::Consumer(group) => group.wake_at(),

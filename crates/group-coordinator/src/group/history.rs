@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 use ottla_wire::group_explanation::{Cause, Rebalance};
 
 use super::Group;
@@ -70,15 +70,11 @@ impl CauseKind {
 
     /// Creates a cause that is not attributed to a member.
     pub(crate) fn without_member(self, reason: &str) -> Cause {
-        self.by(("", "", ""), reason)
+        self.by("", "", "", reason)
     }
 
     /// Creates a cause attributed to the member with this member ID, client ID and host.
-    pub(crate) fn by(
-        self,
-        (member_id, client_id, host): (&str, &str, &str),
-        reason: &str,
-    ) -> Cause {
+    pub(crate) fn by(self, member_id: &str, client_id: &str, host: &str, reason: &str) -> Cause {
         Cause {
             kind: self.name().to_owned(),
             member_id: cut(member_id),
@@ -99,11 +95,11 @@ pub(crate) enum Event {
     /// A cause of the current rebalance, or of the next one.
     Caused(Cause),
     Began {
-        at: Millis,
+        at: MonotonicMillis,
         causes: Vec<Cause>,
     },
     Ended {
-        at: Millis,
+        at: MonotonicMillis,
         generation: i32,
         members: usize,
     },
@@ -177,14 +173,14 @@ impl History {
             }
             Event::Began { at, causes } => {
                 if let Some(overtaken) = self.current() {
-                    overtaken.took_ms = (at - overtaken.began_at_ms).max(0);
+                    overtaken.took_ms = (at.0 - overtaken.began_at_ms).max(0);
                     overtaken.is_superseded = true;
                 }
                 if self.rebalances.len() == REBALANCES_MAX {
                     self.rebalances.pop_front();
                 }
                 let mut rebalance = Rebalance {
-                    began_at_ms: at,
+                    began_at_ms: at.0,
                     took_ms: -1,
                     generation: -1,
                     ..Rebalance::default()
@@ -196,7 +192,7 @@ impl History {
             Event::Ended { at, generation, members } => {
                 self.early.clear();
                 if let Some(rebalance) = self.current() {
-                    rebalance.took_ms = (at - rebalance.began_at_ms).max(0);
+                    rebalance.took_ms = (at.0 - rebalance.began_at_ms).max(0);
                     rebalance.generation = generation;
                     rebalance.members = i32::try_from(members).unwrap_or(i32::MAX);
                 }
@@ -220,9 +216,9 @@ fn add_cause(rebalance: &mut Rebalance, cause: Cause) {
 mod tests {
     use super::*;
 
-    fn began(at: Millis, causes: usize) -> Event {
-        let cause = CauseKind::MemberLeft.by(("m", "c", "/h"), "closed");
-        Event::Began { at, causes: vec![cause; causes] }
+    fn began(at: i64, causes: usize) -> Event {
+        let cause = CauseKind::MemberLeft.by("m", "c", "/h", "closed");
+        Event::Began { at: MonotonicMillis(at), causes: vec![cause; causes] }
     }
 
     /// Returns the start time, duration, generation, superseded flag and cause counts of each
@@ -243,9 +239,9 @@ mod tests {
         history.add(began(10, 1));
         history.add(Event::Caused(CauseKind::MemberJoined.without_member("")));
         assert_eq!(summary(&history), [(10, -1, -1, false, 3, 3)]);
-        history.add(Event::Ended { at: 15, generation: 4, members: 2 });
+        history.add(Event::Ended { at: MonotonicMillis(15), generation: 4, members: 2 });
         // A completed rebalance does not change.
-        history.add(Event::Ended { at: 19, generation: 5, members: 2 });
+        history.add(Event::Ended { at: MonotonicMillis(19), generation: 5, members: 2 });
         assert_eq!(summary(&history), [(10, 5, 4, false, 3, 3)]);
         history.add(began(20, 0));
         history.add(began(27, 0));
@@ -259,10 +255,10 @@ mod tests {
         let long = "é".repeat(10_000);
         for at in 0..100 {
             for _ in 0..100 {
-                history.add(Event::Caused(CauseKind::MemberLeft.by((&long, &long, &long), &long)));
+                history.add(Event::Caused(CauseKind::MemberLeft.by(&long, &long, &long, &long)));
             }
-            let cause = CauseKind::MemberLeft.by((&long, &long, &long), &long);
-            history.add(Event::Began { at, causes: vec![cause; 100] });
+            let cause = CauseKind::MemberLeft.by(&long, &long, &long, &long);
+            history.add(Event::Began { at: MonotonicMillis(at), causes: vec![cause; 100] });
         }
         let kept = summary(&history);
         assert_eq!((kept.len(), kept[0].0), (REBALANCES_MAX, 90), "{kept:?}");

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ottla_ids::NodeId;
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};
 use ottla_wire::Uuid;
 use twox_hash::xxhash3_64::Hasher;
@@ -91,7 +92,7 @@ impl Metadata {
     }
 
     /// Returns the dynamic value of a broker setting, or `default`.
-    pub(crate) fn broker_number(&self, broker_id: i32, key: &str, default: i32) -> i32 {
+    pub(crate) fn broker_number(&self, broker_id: NodeId, key: &str, default: i32) -> i32 {
         let resources = [ConfigResource::broker(broker_id), ConfigResource::all_brokers()];
         let mut values =
             resources.iter().filter_map(|resource| self.image.configs.get(resource)?.get(key));
@@ -126,7 +127,7 @@ impl Metadata {
         &self,
         protocol: &str,
         group_id: &str,
-        broker_id: i32,
+        broker_id: NodeId,
         defaults: GroupSettings,
     ) -> GroupSettings {
         let number = |key: &str, default: i32| {

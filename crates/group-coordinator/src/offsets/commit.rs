@@ -10,6 +10,7 @@
 //! have to exist.
 
 use ottla_state_machine::{Decision, Millis, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -32,7 +33,7 @@ impl GroupCoordinator {
         token: Token,
         caller: &Caller,
         request: OffsetCommitRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let permitted = self
             .permit_commit(caller, &request)
@@ -128,7 +129,7 @@ impl GroupCoordinator {
 
     /// Returns the soft state change for a commit, which creates a simple group or renews the
     /// member's session.
-    fn touch_of(&self, permit: &Permit<'_>, group_id: &str, now: Millis) -> Option<Touch> {
+    fn touch_of(&self, permit: &Permit<'_>, group_id: &str, now: MonotonicMillis) -> Option<Touch> {
         match (self.group(group_id), permit.session) {
             (None, _) => Some(Touch::put_group(Group::simple(group_id.to_owned(), None))),
             (Some(_), Some(member)) => Some(Touch::renew_session(group_id, member, now)),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use ottla_ids::LeaderEpoch;
 use ottla_state_machine::{Millis, Offset};
 use ottla_wire::Uuid;
 use ottla_wire::messages::{OffsetCommitKey, OffsetCommitValue};
@@ -16,8 +17,8 @@ use crate::record::Record;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Committed {
     pub(crate) offset: i64,
-    /// -1 if the client did not send it.
-    pub(crate) leader_epoch: i32,
+    /// `NONE` if the client did not send it.
+    pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) committed_at: Millis,
     /// Zero if the client committed by topic name.
     pub(crate) topic_id: Uuid,
@@ -42,7 +43,7 @@ impl Committed {
         let metadata = || Box::new(CommitMetadata { metadata: value.metadata.clone(), expires_at });
         Self {
             offset: value.offset,
-            leader_epoch: value.leader_epoch,
+            leader_epoch: LeaderEpoch(value.leader_epoch),
             committed_at: value.commit_timestamp,
             topic_id: value.topic_id,
             record_offset,

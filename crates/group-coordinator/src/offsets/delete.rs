@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::offset_delete_request::OffsetDeleteRequestTopic;
 use ottla_wire::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
@@ -79,7 +80,7 @@ impl GroupCoordinator {
         &self,
         token: Token,
         topics: &[DeletedTopic],
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let is_gone = |topic: &str, id: Uuid| {
             let mut deleted = topics.iter().filter(|deleted| deleted.name == topic);
@@ -92,7 +93,11 @@ impl GroupCoordinator {
     }
 
     /// Deletes the offsets of topics that no longer exist or have been recreated.
-    pub(crate) fn forget_missing_topics(&self, token: Token, now: Millis) -> Decision<Self> {
+    pub(crate) fn forget_missing_topics(
+        &self,
+        token: Token,
+        now: MonotonicMillis,
+    ) -> Decision<Self> {
         // If even the offsets topic is missing, the metadata has not been loaded yet.
         if self.metadata().id_of(OFFSETS_TOPIC).is_none() {
             return Decision::nothing().and_answer(token, Response::TopicsDeleted);

@@ -5,6 +5,7 @@
 //! that a stable consumer group does not subscribe to, it starts at the last commit.
 
 use ottla_state_machine::{Decision, Millis};
+use ottla_time::MonotonicMillis;
 
 use super::Committed;
 use crate::coordinator::{GroupCoordinator, Touch};
@@ -16,7 +17,7 @@ use crate::record::Record;
 const TOMBSTONES_MAX: usize = 1_000;
 
 impl GroupCoordinator {
-    pub(crate) fn expire_offsets(&self, now: Millis) -> Decision<Self> {
+    pub(crate) fn expire_offsets(&self, now: MonotonicMillis) -> Decision<Self> {
         let mut decision = Decision::nothing();
         let wall_time = self.wall_time(now);
         let mut work = GroupCounters::default();

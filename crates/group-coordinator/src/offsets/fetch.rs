@@ -194,7 +194,7 @@ fn response_partition(index: i32, committed: Option<&Committed>) -> OffsetFetchR
     OffsetFetchResponsePartitions {
         partition_index: index,
         committed_offset: committed.map_or(NOTHING_COMMITTED, |committed| committed.offset),
-        committed_leader_epoch: committed.map_or(-1, |committed| committed.leader_epoch),
+        committed_leader_epoch: committed.map_or(-1, |committed| committed.leader_epoch.0),
         metadata: Some(
             committed.map_or_else(String::new, |committed| committed.metadata().to_owned()),
         ),

@@ -8,7 +8,8 @@
 //! the producer. The records are the same as for OffsetCommit, but are written in a transactional
 //! batch and remain pending until the marker arrives.
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -37,7 +38,7 @@ impl GroupCoordinator {
         token: Token,
         caller: &Caller,
         mut request: TxnOffsetCommitRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let topics: Vec<_> = std::mem::take(&mut request.topics).into_iter().map(plain).collect();
         let mut decision = Decision::nothing();

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use ottla_state_machine::{Decision, Millis};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::share_group_target_assignment_member_value::TopicPartition;
 use ottla_wire::messages::{
     ShareGroupCurrentMemberAssignmentKey, ShareGroupMemberMetadataKey, ShareGroupMetadataKey,
@@ -23,7 +24,7 @@ pub(super) struct Draft<'a> {
     pub(super) config: &'a Config,
     pub(super) metadata: &'a Metadata,
     /// Monotonic time, used for deadlines.
-    pub(super) now: Millis,
+    pub(super) now: MonotonicMillis,
     /// Wall-clock time, used in records.
     pub(super) wall_time: Millis,
     pub(super) group: ShareGroup,
@@ -32,7 +33,11 @@ pub(super) struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    pub(super) fn new(coordinator: &'a GroupCoordinator, now: Millis, group: ShareGroup) -> Self {
+    pub(super) fn new(
+        coordinator: &'a GroupCoordinator,
+        now: MonotonicMillis,
+        group: ShareGroup,
+    ) -> Self {
         Self {
             config: coordinator.config(),
             metadata: coordinator.metadata(),
@@ -59,7 +64,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns the deadline of a session that starts now.
-    pub(super) fn session_end(&self) -> Millis {
+    pub(super) fn session_end(&self) -> MonotonicMillis {
         self.now.saturating_add(Millis::from(self.settings().session_timeout_ms))
     }
 

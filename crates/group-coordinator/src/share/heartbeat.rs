@@ -6,7 +6,8 @@
 
 use std::sync::Arc;
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use ottla_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
@@ -24,7 +25,7 @@ impl GroupCoordinator {
         token: Token,
         caller: &Caller,
         request: &ShareGroupHeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let decided = match request.member_epoch {
             LEAVE => self.leave_share_group(token, request, now),
@@ -38,7 +39,7 @@ impl GroupCoordinator {
         token: Token,
         caller: &Caller,
         request: &ShareGroupHeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<Decision<Self>, Refusal> {
         let group = match self.group(&request.group_id) {
             None if request.member_epoch == 0 => ShareGroup::new(request.group_id.clone()),

@@ -1,6 +1,7 @@
 //! Removes share group members that leave or whose sessions expire.
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
 use super::draft::Draft;
@@ -14,7 +15,7 @@ impl GroupCoordinator {
         &self,
         token: Token,
         request: &ShareGroupHeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<Decision<Self>, Refusal> {
         let group = self.share_group(&request.group_id)?;
         if !group.members.contains_key(&request.member_id) {
@@ -32,7 +33,11 @@ impl GroupCoordinator {
     }
 
     /// Removes members whose sessions have expired.
-    pub(crate) fn expire_share_group(&self, group: &ShareGroup, now: Millis) -> Decision<Self> {
+    pub(crate) fn expire_share_group(
+        &self,
+        group: &ShareGroup,
+        now: MonotonicMillis,
+    ) -> Decision<Self> {
         let mut draft = Draft::new(self, now, group.clone());
         let expired: Vec<String> = group.soft.expired(now).cloned().collect();
         if !expired.is_empty() {
@@ -44,7 +49,11 @@ impl GroupCoordinator {
 
     /// Starts the timers of a loaded group. Every member gets a fresh session, and any partition
     /// initialization that the previous coordinator may have started gets time to finish.
-    pub(crate) fn start_share_group(&self, group: &ShareGroup, now: Millis) -> Decision<Self> {
+    pub(crate) fn start_share_group(
+        &self,
+        group: &ShareGroup,
+        now: MonotonicMillis,
+    ) -> Decision<Self> {
         let mut draft = Draft::new(self, now, group.clone());
         let end = draft.session_end();
         for member_id in group.members.keys() {

@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequestTopic;
 use ottla_wire::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
@@ -37,7 +38,7 @@ impl GroupCoordinator {
         &self,
         token: Token,
         request: &AlterShareGroupOffsetsRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let group = match self.group(&request.group_id) {
             None => Ok(ShareGroup::new(request.group_id.clone())),
@@ -73,7 +74,7 @@ impl GroupCoordinator {
         &self,
         token: Token,
         request: &DeleteShareGroupOffsetsRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let group = match self.share_group(&request.group_id).and_then(require_empty) {
             Ok(group) => group,
@@ -113,7 +114,7 @@ impl GroupCoordinator {
         &self,
         token: Token,
         group: &ShareGroup,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Option<Decision<Self>> {
         let mut draft = Draft::new(self, now, group.clone());
         let state = draft.state_partitions();
@@ -126,7 +127,11 @@ impl GroupCoordinator {
     }
 
     /// Returns the tombstones that delete an empty share group.
-    pub(crate) fn share_group_tombstones(&self, group: &ShareGroup, now: Millis) -> Vec<Record> {
+    pub(crate) fn share_group_tombstones(
+        &self,
+        group: &ShareGroup,
+        now: MonotonicMillis,
+    ) -> Vec<Record> {
         let mut draft = Draft::new(self, now, group.clone());
         draft.forget_group();
         draft.records

@@ -14,6 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_state_machine::{Decision, Millis, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::initialize_share_group_state_request::{
     InitializeStateData, PartitionData,
 };
@@ -40,7 +41,7 @@ impl GroupCoordinator {
         token: Token,
         group_id: &str,
         response: &InitializeShareGroupStateResponse,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let answer = Decision::answer(token, Response::ShareStateReported);
         let Some(Group::Share(group)) = self.group(group_id) else { return answer };
@@ -68,7 +69,7 @@ impl GroupCoordinator {
         token: Token,
         group_id: &str,
         topics: &[Uuid],
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let answer = Decision::answer(token, Response::ShareStateReported);
         let Some(Group::Share(group)) = self.group(group_id) else { return answer };
@@ -100,7 +101,7 @@ impl GroupCoordinator {
     pub(crate) fn forget_share_topics(
         &self,
         is_gone: impl Fn(Uuid) -> bool,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let mut decision = Decision::nothing();
         for group in self.groups() {
@@ -146,7 +147,7 @@ impl Draft<'_> {
         };
         let retry_ms = Millis::from(self.config.share.initialize_retry_interval_ms);
         let attempt = self.group.soft.attempts.get(&topic);
-        let is_in_flight = attempt.is_some_and(|at| self.now.saturating_sub(*at) < retry_ms);
+        let is_in_flight = attempt.is_some_and(|at| self.now.millis_since(*at) < retry_ms);
         let missing = (0..self.metadata.partition_count(topic)).filter(|partition| {
             !(has(initialized, *partition) || is_in_flight && has(initializing, *partition))
         });

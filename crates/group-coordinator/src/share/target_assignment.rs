@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_state_machine::Millis;
-use ottla_wire::Uuid;
+use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::draft::Draft;
 use crate::assignor::simple;
@@ -83,9 +83,12 @@ impl Draft<'_> {
         let assignable = self.assignable();
         let pairs = |topic: &Uuid, partitions: &BTreeSet<i32>| {
             let topic = *topic;
-            partitions.iter().map(move |partition| (topic, *partition)).collect::<Vec<_>>()
+            partitions
+                .iter()
+                .map(move |partition| TopicIdPartition::new(topic, *partition))
+                .collect::<Vec<_>>()
         };
-        let shares: Vec<(Vec<&str>, Vec<(Uuid, i32)>)> = if self.group.is_homogeneous() {
+        let shares: Vec<(Vec<&str>, Vec<TopicIdPartition>)> = if self.group.is_homogeneous() {
             let members = self.group.members.keys().map(String::as_str).collect();
             let partitions =
                 assignable.iter().flat_map(|(topic, partitions)| pairs(topic, partitions));
@@ -97,13 +100,16 @@ impl Draft<'_> {
             assignable.iter().map(of_topic).collect()
         };
         for (members, partitions) in shares {
-            let current = |member: &str, (topic, partition): (Uuid, i32)| {
-                let target = self.group.target.get(member).and_then(|target| target.get(&topic));
-                target.is_some_and(|partitions| partitions.contains(&partition))
+            let current = |member: &str, key: TopicIdPartition| {
+                let target =
+                    self.group.target.get(member).and_then(|target| target.get(&key.topic_id));
+                target.is_some_and(|partitions| partitions.contains(&key.partition))
             };
-            for (member, (topic, partition)) in simple::assign(&members, &partitions, current) {
+            for (member, TopicIdPartition { topic_id, partition }) in
+                simple::assign(&members, &partitions, current)
+            {
                 let target = targets.entry(member.to_owned()).or_default();
-                target.entry(topic).or_default().insert(partition);
+                target.entry(topic_id).or_default().insert(partition);
             }
         }
         targets

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_state_machine::{Decision, Millis};
+use ottla_time::MonotonicMillis;
 use ottla_wire::group_explanation::Cause;
 use ottla_wire::messages::streams_group_metadata_value::LastAssignmentConfig;
 use ottla_wire::messages::streams_group_target_assignment_member_value::TaskIds;
@@ -27,7 +28,7 @@ pub(crate) struct Draft<'a> {
     pub(super) config: &'a Config,
     pub(super) metadata: &'a Metadata,
     /// Monotonic time, used for deadlines.
-    pub(super) now: Millis,
+    pub(super) now: MonotonicMillis,
     /// Wall-clock time, used in records.
     pub(super) wall_time: Millis,
     pub(super) settings: StreamsSettings,
@@ -40,7 +41,11 @@ pub(crate) struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    pub(super) fn new(coordinator: &'a GroupCoordinator, now: Millis, group: StreamsGroup) -> Self {
+    pub(super) fn new(
+        coordinator: &'a GroupCoordinator,
+        now: MonotonicMillis,
+        group: StreamsGroup,
+    ) -> Self {
         let config = coordinator.config();
         let metadata = coordinator.metadata();
         Self {
@@ -58,8 +63,7 @@ impl<'a> Draft<'a> {
 
     /// Records a rebalance cause attributed to a member.
     pub(super) fn note_member(&mut self, kind: CauseKind, member: &Member, reason: &str) {
-        let member = (member.id.as_str(), member.client_id.as_str(), member.client_host.as_str());
-        self.causes.push(kind.by(member, reason));
+        self.causes.push(kind.by(&member.id, &member.client_id, &member.client_host, reason));
     }
 
     /// Records a rebalance cause that is not attributed to a member.
@@ -96,7 +100,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns the deadline `timeout_ms` from now. A negative timeout expires immediately.
-    pub(super) fn after(&self, timeout_ms: i32) -> Millis {
+    pub(super) fn after(&self, timeout_ms: i32) -> MonotonicMillis {
         self.now.saturating_add(Millis::from(timeout_ms.max(0)))
     }
 
@@ -232,7 +236,11 @@ impl<'a> Draft<'a> {
 
 impl StreamsGroup {
     /// Returns the tombstones that delete the group.
-    pub(crate) fn tombstones(&self, coordinator: &GroupCoordinator, now: Millis) -> Vec<Record> {
+    pub(crate) fn tombstones(
+        &self,
+        coordinator: &GroupCoordinator,
+        now: MonotonicMillis,
+    ) -> Vec<Record> {
         let mut draft = Draft::new(coordinator, now, self.clone());
         draft.forget_group();
         draft.records

@@ -1,6 +1,7 @@
 //! Starts the timers of streams groups and handles their timeouts.
 
-use ottla_state_machine::{Decision, Millis};
+use ottla_state_machine::Decision;
+use ottla_time::MonotonicMillis;
 
 use super::draft::Draft;
 use super::state::{MemberState, StreamsGroup};
@@ -9,7 +10,11 @@ use crate::group::CauseKind;
 
 impl GroupCoordinator {
     /// Handles a group's expired deadlines.
-    pub(crate) fn expire_streams_group(&self, group: &StreamsGroup, now: Millis) -> Decision<Self> {
+    pub(crate) fn expire_streams_group(
+        &self,
+        group: &StreamsGroup,
+        now: MonotonicMillis,
+    ) -> Decision<Self> {
         let mut draft = Draft::new(self, now, group.clone());
         let due: Vec<String> = group.soft.due(now).map(|(id, _)| id.clone()).collect();
         for member_id in due {
@@ -26,7 +31,11 @@ impl GroupCoordinator {
     }
 
     /// Starts the timers of a loaded group, with a fresh session for every member.
-    pub(crate) fn start_streams_group(&self, group: &StreamsGroup, now: Millis) -> Decision<Self> {
+    pub(crate) fn start_streams_group(
+        &self,
+        group: &StreamsGroup,
+        now: MonotonicMillis,
+    ) -> Decision<Self> {
         let mut draft = Draft::new(self, now, group.clone());
         let deadline = draft.after(draft.settings.session_timeout_ms);
         for member in group.members.values() {

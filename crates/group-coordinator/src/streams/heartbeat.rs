@@ -9,7 +9,8 @@
 //! lost response, the member would otherwise never start its new tasks or never release its old
 //! tasks to the group.
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::streams_group_heartbeat_response::{Status, TaskIds};
@@ -42,7 +43,7 @@ impl GroupCoordinator {
         token: Token,
         caller: &Caller,
         request: &StreamsGroupHeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let decided = match request.member_epoch {
             LEAVE | LEAVE_STATIC => self.leave_streams_group(token, request, now),
@@ -56,7 +57,7 @@ impl GroupCoordinator {
         token: Token,
         caller: &Caller,
         request: &StreamsGroupHeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<Decision<Self>, Refusal> {
         let mut draft = self.draft_for_streams_heartbeat(request, now)?;
         let heartbeat = draft.heartbeat(caller, request)?;
@@ -69,7 +70,7 @@ impl GroupCoordinator {
     fn draft_for_streams_heartbeat(
         &self,
         request: &StreamsGroupHeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<Draft<'_>, Refusal> {
         let group_id = &request.group_id;
         let joins = request.member_epoch == 0;
@@ -162,8 +163,7 @@ impl Draft<'_> {
             0 => 0,
             since => self.wall_time.saturating_sub(since),
         });
-        let creating_for =
-            self.group.soft.missing_since.map(|since| self.now.saturating_sub(since));
+        let creating_for = self.group.soft.missing_since.map(|since| self.now.millis_since(since));
         let regular_ms = self.settings.heartbeat_interval_ms;
         interval_ms(regular_ms, self.group.members.len(), creating_for.or(rebalancing_for))
     }

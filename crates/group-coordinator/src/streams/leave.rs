@@ -1,6 +1,7 @@
 //! Handles members that leave permanently, leave temporarily or time out.
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
@@ -18,7 +19,7 @@ impl GroupCoordinator {
         &self,
         token: Token,
         request: &StreamsGroupHeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<Decision<Self>, Refusal> {
         let group_id = &request.group_id;
         let group = match self.group(group_id) {

@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ottla_wire::messages::consumer_group_member_metadata_value::{
@@ -45,7 +46,7 @@ impl GroupCoordinator {
         group: &ConsumerGroup,
         caller: &Caller,
         request: &JoinGroupRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<(Decision<Self>, Joined), ErrorCode> {
         if self.config().consumer.migration == Migration::Disabled {
             return Err(ErrorCode::InconsistentGroupProtocol);
@@ -79,7 +80,7 @@ impl GroupCoordinator {
         token: Token,
         group: &ConsumerGroup,
         request: &SyncGroupRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<Decision<Self>, ErrorCode> {
         let instance_id = request.group_instance_id.as_deref();
         let member = group.classic_member(&request.member_id, instance_id)?;
@@ -124,7 +125,7 @@ impl GroupCoordinator {
         &self,
         group: &ConsumerGroup,
         request: &HeartbeatRequest,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<(ErrorCode, Decision<Self>), ErrorCode> {
         let instance_id = request.group_instance_id.as_deref();
         let member = group.classic_member(&request.member_id, instance_id)?;
@@ -149,7 +150,7 @@ impl GroupCoordinator {
         &self,
         group: &ConsumerGroup,
         members: &[MemberIdentity],
-        now: Millis,
+        now: MonotonicMillis,
     ) -> (Vec<Result<(), ErrorCode>>, Decision<Self>) {
         let mut draft = Draft::new(self, now, group.clone());
         let mut leaving = BTreeSet::new();
@@ -289,7 +290,7 @@ impl Draft<'_> {
         });
     }
 
-    fn classic_session(&self, member: &Member) -> Millis {
+    fn classic_session(&self, member: &Member) -> MonotonicMillis {
         self.after(member.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms))
     }
 }

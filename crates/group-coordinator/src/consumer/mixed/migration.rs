@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_state_machine::{Decision, Millis};
+use ottla_state_machine::Decision;
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::consumer_group_member_metadata_value::{
     ClassicMemberMetadata, ClassicProtocol,
@@ -29,7 +30,7 @@ impl GroupCoordinator {
     pub(in crate::consumer) fn upgrade(
         &self,
         classic: &ClassicGroup,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Result<Draft<'_>, Refusal> {
         let mut draft = Draft::new(self, now, ConsumerGroup::new(classic.id.clone()));
         draft.records.push(Record::group_tombstone(&classic.id));

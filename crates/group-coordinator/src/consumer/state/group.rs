@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use ottla_state_machine::Millis;
-use ottla_wire::Uuid;
+use ottla_time::MonotonicMillis;
+use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::member::{Assignment, Member};
 use super::soft_state::SoftState;
@@ -69,7 +70,7 @@ pub(crate) struct ConsumerGroup {
     /// Member ids by group instance id.
     pub(in crate::consumer) static_members: OrdMap<String, String>,
     /// Owner of each partition, including partitions pending revocation.
-    pub(in crate::consumer) owners: OrdMap<(Uuid, i32), Arc<str>>,
+    pub(in crate::consumer) owners: OrdMap<TopicIdPartition, Arc<str>>,
     pub(in crate::consumer) resolved: OrdMap<String, Arc<Resolved>>,
     /// Subscriptions by topic name.
     pub(in crate::consumer) topics: Counts,
@@ -123,7 +124,7 @@ impl ConsumerGroup {
         self.members.is_empty()
     }
 
-    pub(crate) fn wake_at(&self) -> Option<Millis> {
+    pub(crate) fn wake_at(&self) -> Option<MonotonicMillis> {
         self.soft.wake_at()
     }
 
@@ -151,7 +152,9 @@ impl ConsumerGroup {
         partition: i32,
         member_id: &str,
     ) -> bool {
-        self.owners.get(&(topic, partition)).is_some_and(|owner| **owner != *member_id)
+        self.owners
+            .get(&TopicIdPartition::new(topic, partition))
+            .is_some_and(|owner| **owner != *member_id)
     }
 
     /// Returns true if a member subscribes to the topic.
@@ -201,7 +204,7 @@ impl ConsumerGroup {
             let assigned = member.assigned.get(topic);
             partitions.iter().any(|partition| {
                 !assigned.is_some_and(|assigned| assigned.contains_key(partition))
-                    && self.owners.contains_key(&(*topic, *partition))
+                    && self.owners.contains_key(&TopicIdPartition::new(*topic, *partition))
             })
         })
     }
@@ -226,7 +229,7 @@ impl ConsumerGroup {
     /// Returns the partition numbers that each member owns, ignoring topics.
     #[cfg(test)]
     pub(crate) fn owners(&self) -> std::collections::BTreeMap<&str, BTreeSet<i32>> {
-        let owned = |member: &Member| member.owned().map(|(_, partition)| partition).collect();
+        let owned = |member: &Member| member.owned().map(|key| key.partition).collect();
         self.members.values().map(|member| (member.id.as_str(), owned(member))).collect()
     }
 

@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_wire::Uuid;
 use ottla_wire::messages::consumer_group_current_member_assignment_value::TopicPartitions;
 use ottla_wire::messages::consumer_group_member_metadata_value::ClassicMemberMetadata;
 use ottla_wire::messages::{
     ConsumerGroupCurrentMemberAssignmentValue, ConsumerGroupMemberMetadataValue,
 };
+use ottla_wire::{TopicIdPartition, Uuid};
 
 /// Assigned partitions by topic. Topics with no partitions are omitted.
 pub(crate) type Assignment = BTreeMap<Uuid, BTreeSet<i32>>;
@@ -130,17 +130,17 @@ impl Member {
     }
 
     /// Returns all of the member's partitions, including those pending revocation.
-    pub(crate) fn owned(&self) -> impl Iterator<Item = (Uuid, i32)> {
+    pub(crate) fn owned(&self) -> impl Iterator<Item = TopicIdPartition> {
         self.assigned.iter().chain(&self.revoking).flat_map(|(topic, partitions)| {
-            partitions.keys().map(move |partition| (*topic, *partition))
+            partitions.keys().map(move |partition| TopicIdPartition::new(*topic, *partition))
         })
     }
 
     /// Like [`Member::owned`], but grouped by topic.
     pub(crate) fn owned_by_topic(&self) -> Assignment {
         let mut owned = Assignment::new();
-        for (topic, partition) in self.owned() {
-            owned.entry(topic).or_default().insert(partition);
+        for TopicIdPartition { topic_id, partition } in self.owned() {
+            owned.entry(topic_id).or_default().insert(partition);
         }
         owned
     }

@@ -1,7 +1,7 @@
 //! The soft state of a consumer group: member deadlines and scheduled work.
 
 use imbl::OrdMap;
-use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 
 use crate::request::VisibleTopics;
 
@@ -9,17 +9,17 @@ use crate::request::VisibleTopics;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::consumer) struct Timers {
     /// The session deadline, which each heartbeat extends.
-    pub(in crate::consumer) session: Option<Millis>,
+    pub(in crate::consumer) session: Option<MonotonicMillis>,
     /// The deadline for revoking partitions, and the member epoch that it applies to.
-    pub(in crate::consumer) revocation: Option<(Millis, i32)>,
+    pub(in crate::consumer) revocation: Option<(MonotonicMillis, i32)>,
     /// The deadline for a classic member to rejoin, set from its rebalance timeout.
-    pub(in crate::consumer) join: Option<Millis>,
+    pub(in crate::consumer) join: Option<MonotonicMillis>,
     /// The deadline for a classic member to sync, set from its rebalance timeout.
-    pub(in crate::consumer) sync: Option<Millis>,
+    pub(in crate::consumer) sync: Option<MonotonicMillis>,
 }
 
 impl Timers {
-    pub(in crate::consumer) fn first(&self) -> Option<Millis> {
+    pub(in crate::consumer) fn first(&self) -> Option<MonotonicMillis> {
         let revocation = self.revocation.map(|(at, _)| at);
         [self.session, revocation, self.join, self.sync].into_iter().flatten().min()
     }
@@ -31,11 +31,11 @@ pub(crate) struct SoftState {
     timers: OrdMap<String, Timers>,
     /// Lower bound on all deadlines. It is recomputed when it expires, not when a deadline is
     /// extended.
-    wake_at: Option<Millis>,
+    wake_at: Option<MonotonicMillis>,
     /// The metadata version and group epoch at which the topic hash was last checked.
     pub(in crate::consumer) compared: Option<(i64, i32)>,
     /// When to resolve regular expressions against the cluster's topics.
-    pub(in crate::consumer) resolve_at: Option<Millis>,
+    pub(in crate::consumer) resolve_at: Option<MonotonicMillis>,
     /// The topics that the sender of the last heartbeat is authorized to describe. Regular
     /// expressions match only these topics.
     pub(in crate::consumer) visible_topics: VisibleTopics,
@@ -44,7 +44,7 @@ pub(crate) struct SoftState {
 }
 
 impl SoftState {
-    pub(in crate::consumer) fn wake_at(&self) -> Option<Millis> {
+    pub(in crate::consumer) fn wake_at(&self) -> Option<MonotonicMillis> {
         self.wake_at
     }
 
@@ -53,7 +53,10 @@ impl SoftState {
     }
 
     /// Returns the members with an expired deadline.
-    pub(in crate::consumer) fn due(&self, now: Millis) -> impl Iterator<Item = (&String, &Timers)> {
+    pub(in crate::consumer) fn due(
+        &self,
+        now: MonotonicMillis,
+    ) -> impl Iterator<Item = (&String, &Timers)> {
         self.timers.iter().filter(move |(_, timers)| timers.first().is_some_and(|at| at <= now))
     }
 
@@ -68,7 +71,7 @@ impl SoftState {
         self.timers.remove(member_id);
     }
 
-    pub(in crate::consumer) fn resolve_by(&mut self, at: Millis) {
+    pub(in crate::consumer) fn resolve_by(&mut self, at: MonotonicMillis) {
         self.resolve_at = Some(at);
         self.wake_by(Some(at));
     }
@@ -79,7 +82,7 @@ impl SoftState {
         self.wake_at = timers.chain(self.resolve_at).min();
     }
 
-    fn wake_by(&mut self, deadline: Option<Millis>) {
+    fn wake_by(&mut self, deadline: Option<MonotonicMillis>) {
         self.wake_at = match (self.wake_at, deadline) {
             (Some(wake_at), Some(deadline)) => Some(wake_at.min(deadline)),
             (wake_at, deadline) => wake_at.or(deadline),

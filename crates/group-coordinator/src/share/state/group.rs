@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 
 use super::member::Member;
 use super::soft_state::SoftState;
@@ -73,7 +74,7 @@ impl ShareGroup {
         self.members.is_empty()
     }
 
-    pub(crate) fn wake_at(&self) -> Option<Millis> {
+    pub(crate) fn wake_at(&self) -> Option<MonotonicMillis> {
         self.soft.wake_at()
     }
 

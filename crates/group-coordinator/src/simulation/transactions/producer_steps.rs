@@ -57,7 +57,8 @@ impl Cluster {
     fn act_idempotent(&mut self, index: usize, faults: bool) {
         let Some(producer) = self.producers[index].producer else {
             let producer_id = self.coordinator.fresh_producer_id();
-            return self.producers[index].begin(ProducerIdAndEpoch { producer_id, producer_epoch: 0 });
+            return self.producers[index]
+                .begin(ProducerIdAndEpoch { producer_id, producer_epoch: 0 });
         };
         let waits = self.producers[index].waits_for();
         let any = self.dice.below((TARGETS - GROUPS) as u64) as usize;

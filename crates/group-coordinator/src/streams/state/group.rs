@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 
 use super::member::Member;
 use super::soft_state::SoftState;
@@ -119,7 +120,7 @@ impl StreamsGroup {
         self.members.is_empty()
     }
 
-    pub(crate) fn wake_at(&self) -> Option<Millis> {
+    pub(crate) fn wake_at(&self) -> Option<MonotonicMillis> {
         self.soft.wake_at()
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 
 use crate::streams::tasks::TaskId;
 use crate::streams::topology::Configured;
@@ -14,13 +14,13 @@ use crate::streams::topology::Configured;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::streams) struct Timers {
     /// The session deadline, which each heartbeat extends.
-    pub(in crate::streams) session: Option<Millis>,
+    pub(in crate::streams) session: Option<MonotonicMillis>,
     /// The deadline for revoking tasks, and the member epoch that it applies to.
-    pub(in crate::streams) revocation: Option<(Millis, i32)>,
+    pub(in crate::streams) revocation: Option<(MonotonicMillis, i32)>,
 }
 
 impl Timers {
-    fn first(&self) -> Option<Millis> {
+    fn first(&self) -> Option<MonotonicMillis> {
         let revocation = self.revocation.map(|(at, _)| at);
         [self.session, revocation].into_iter().flatten().min()
     }
@@ -39,14 +39,14 @@ pub(crate) struct SoftState {
     timers: OrdMap<String, Timers>,
     /// Lower bound on all deadlines. It is recomputed when it expires, not when a deadline is
     /// extended.
-    wake_at: Option<Millis>,
+    wake_at: Option<MonotonicMillis>,
     /// When the initial rebalance delay ends for a group that was empty.
-    pub(in crate::streams) first_assignment_at: Option<Millis>,
+    pub(in crate::streams) first_assignment_at: Option<MonotonicMillis>,
     /// The metadata version that the topology was last checked against.
     pub(in crate::streams) compared: Option<i64>,
     pub(in crate::streams) configured: Option<Arc<Configured>>,
     /// When internal topics were first found to be missing.
-    pub(in crate::streams) missing_since: Option<Millis>,
+    pub(in crate::streams) missing_since: Option<MonotonicMillis>,
     pub(in crate::streams) task_offsets: OrdMap<String, Arc<TaskOffsets>>,
     /// Member that has asked all others to shut down.
     pub(in crate::streams) shutdown_by: Option<String>,
@@ -55,7 +55,7 @@ pub(crate) struct SoftState {
 }
 
 impl SoftState {
-    pub(in crate::streams) fn wake_at(&self) -> Option<Millis> {
+    pub(in crate::streams) fn wake_at(&self) -> Option<MonotonicMillis> {
         self.wake_at
     }
 
@@ -64,7 +64,10 @@ impl SoftState {
     }
 
     /// Returns the members with an expired deadline.
-    pub(in crate::streams) fn due(&self, now: Millis) -> impl Iterator<Item = (&String, &Timers)> {
+    pub(in crate::streams) fn due(
+        &self,
+        now: MonotonicMillis,
+    ) -> impl Iterator<Item = (&String, &Timers)> {
         self.timers.iter().filter(move |(_, timers)| timers.first().is_some_and(|at| at <= now))
     }
 
@@ -81,7 +84,7 @@ impl SoftState {
     }
 
     /// Delays the first assignment, unless a delay is already running.
-    pub(in crate::streams) fn delay_first_assignment(&mut self, until: Millis) {
+    pub(in crate::streams) fn delay_first_assignment(&mut self, until: MonotonicMillis) {
         let at = *self.first_assignment_at.get_or_insert(until);
         self.wake_by(Some(at));
     }
@@ -92,7 +95,7 @@ impl SoftState {
         self.wake_at = timers.chain(self.first_assignment_at).min();
     }
 
-    fn wake_by(&mut self, deadline: Option<Millis>) {
+    fn wake_by(&mut self, deadline: Option<MonotonicMillis>) {
         self.wake_at = match (self.wake_at, deadline) {
             (Some(wake_at), Some(deadline)) => Some(wake_at.min(deadline)),
             (wake_at, deadline) => wake_at.or(deadline),
