@@ -39,6 +39,6 @@ pub fn run(root: &Path) -> Result<()> {
 
 fn succeed(command: &mut Command) -> Result<()> {
     let status = command.status().with_context(|| format!("cannot run {command:?}"))?;
-    ensure!(status.success(), "{command:?} has failed");
+    ensure!(status.success(), "{command:?} failed");
     Ok(())
 }

@@ -52,7 +52,7 @@ pub fn capture(command: &mut Command, input: &str) -> Result<Captured> {
     command.stdin(File::open(&stdin)?);
     command.stdout(File::create(&stdout)?).stderr(File::create(&stderr)?);
     let mut child = command.spawn().with_context(|| format!("cannot start `{line}`"))?;
-    let status = wait_until(&format!("the end of `{line}`"), || Ok(child.try_wait()?));
+    let status = wait_until(&format!("`{line}` to exit"), || Ok(child.try_wait()?));
     if status.is_err() {
         child.kill()?;
         child.wait()?;

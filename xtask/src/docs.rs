@@ -25,6 +25,9 @@ pub fn run(root: &Path) -> Result<()> {
         ["test", "--quiet", "--workspace", "--lib", "--bin", "ottla", "--test", "documentation"];
     let mut command = linted(root, &arguments)?;
     command.args(["--test", "system", "--"]).args(PAGES).env("OTTLA_WRITE_DOCS", "1");
-    ensure!(command.status().context("cannot run cargo")?.success(), "a page was not written");
+    ensure!(
+        command.status().context("cannot run cargo")?.success(),
+        "cannot generate the documentation"
+    );
     generated::write_arrows(root)
 }

@@ -57,7 +57,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         command.env("OTTLA_TEST_JOBS", jobs.to_string());
     }
     if !command.status().context("cannot run cargo")?.success() {
-        bail!("a fault test failed; its output names the seed that repeats the run");
+        bail!("a fault test failed; its output shows the seed that reproduces the failure");
     }
     Ok(())
 }

@@ -52,7 +52,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         command.env("OTTLA_TEST_BEFORE", previous_release(root)?);
     }
     if !command.status().context("cannot run cargo")?.success() {
-        bail!("results are not those that follow from the input");
+        bail!("the lifecycle test failed");
     }
     Ok(())
 }
@@ -64,7 +64,7 @@ fn previous_release(root: &Path) -> Result<PathBuf> {
     if binary.exists() {
         return Ok(binary);
     }
-    println!("== build of the last release, {PREVIOUS_RELEASE}");
+    println!("== building the last release, {PREVIOUS_RELEASE}");
     let source = folder.join("source");
     let build = folder.join("build");
     fs::create_dir_all(&source)?;
@@ -85,6 +85,6 @@ fn previous_release(root: &Path) -> Result<PathBuf> {
 
 fn succeed(command: &mut Command) -> Result<()> {
     let status = command.status().with_context(|| format!("cannot run {command:?}"))?;
-    ensure!(status.success(), "{command:?} has failed");
+    ensure!(status.success(), "{command:?} failed");
     Ok(())
 }

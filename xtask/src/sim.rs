@@ -39,7 +39,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         }
     }
     if !command.status().context("cannot run the simulator")?.success() {
-        bail!("the simulator has found something");
+        bail!("the simulation failed");
     }
     Ok(())
 }

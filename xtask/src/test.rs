@@ -78,13 +78,13 @@ fn run_stages(root: &Path, scope: &Scope) -> Result<()> {
     // suites run.
     let mut build = linted(root, &["test", "--quiet", "--no-run"])?;
     build.args(&scope.targets);
-    let build = stage("lints, build of the tests", build)?;
+    let build = stage("lint and build the tests", build)?;
     // If the lints fail, the tests are built without lints so that they still run.
     let is_clean = build.failed == 0;
     report.add(build);
     if is_clean && scope.binaries.is_none() {
         let benches = ["test", "--quiet", "--no-run", "--workspace", "--bench", "*"];
-        report.add(stage("lints of the benches", linted(root, &benches)?)?);
+        report.add(stage("lint the benchmarks", linted(root, &benches)?)?);
     }
     let command = |options: &[&str], selection: &[String]| -> Result<Command> {
         let mut command = if is_clean { linted(root, &[])? } else { cargo(root, &[]) };

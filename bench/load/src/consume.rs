@@ -121,7 +121,7 @@ fn ends(options: &Options) -> Result<Vec<i64>> {
         ..ListOffsetsRequest::default()
     };
     let response = Peer::connect(&options.bootstrap)?.call(&request, LIST_OFFSETS_VERSION)?;
-    let topic = response.topics.first().context("an answer for the topic")?;
+    let topic = response.topics.first().context("the response does not list the topic")?;
     let mut ends: Vec<(i32, i64)> =
         topic.partitions.iter().map(|each| (each.partition_index, each.offset)).collect();
     ends.sort_unstable();
@@ -172,7 +172,12 @@ impl Consumer {
         let mut reader = Reader::new(frame);
         decode_response_header(&mut reader, ApiKey::Fetch, FETCH_VERSION)?;
         let response = FetchResponse::decode(&mut reader, FETCH_VERSION)?;
-        ensure!(response.error_code == 0, "fetch of {}: {}", options.topic, response.error_code);
+        ensure!(
+            response.error_code == 0,
+            "cannot fetch from {}: {}",
+            options.topic,
+            response.error_code
+        );
         self.session_id = response.session_id;
         self.epoch += 1;
         let mut moved = Vec::new();
@@ -185,7 +190,7 @@ impl Consumer {
             let position = &mut self.positions[usize::try_from(partition.partition_index)?];
             for batch in BatchViews::new(records) {
                 let Ok(batch) = batch else { break };
-                for record in batch.plain_records()?.context("plain records")? {
+                for record in batch.plain_records()?.context("expected uncompressed records")? {
                     let value = record?.value.unwrap_or_default();
                     let sent = value.first_chunk::<8>().map_or(0, |ns| u64::from_be_bytes(*ns));
                     count(value.len(), sent);

@@ -72,7 +72,7 @@ pub fn run(options: &Options) -> Result<Value> {
     let created = begun.elapsed();
     let begun = Instant::now();
     let lost = |node| Lost { bootstrap: vec![options.bootstrap.clone()], node };
-    let epoch = brokers.pop().context("a broker")?.stop()?;
+    let epoch = brokers.pop().context("no broker was started")?.stop()?;
     await_lost(&lost(IDS.end - 1))?;
     let lost_after = begun.elapsed();
     let begun = Instant::now();
@@ -97,7 +97,7 @@ pub fn await_lost(options: &Lost) -> Result<Value> {
     for address in &options.bootstrap {
         let mut peer = Peer::connect(address)?;
         while peer.call(&request, 12)?.brokers.iter().any(|node| node.node_id == options.node) {
-            ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "node {} is still there", options.node);
+            ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "node {} is still listed", options.node);
             thread::sleep(PAUSE);
         }
     }
@@ -175,11 +175,11 @@ impl Broker {
                 ErrorCode::DuplicateBrokerRegistration if begun.elapsed() < RESPONSE_TIMEOUT => {
                     thread::sleep(PAUSE);
                 }
-                code => anyhow::bail!("broker {id} is refused: {code:?}"),
+                code => anyhow::bail!("the registration of broker {id} was rejected: {code:?}"),
             }
         };
         while heartbeat(&mut peer, id, epoch)?.is_fenced {
-            ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "broker {id} stays fenced");
+            ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "broker {id} is still fenced");
             thread::sleep(PAUSE);
         }
         let is_over = Arc::<AtomicBool>::default();
@@ -197,7 +197,7 @@ impl Broker {
     /// Stops the broker without a controlled shutdown, and returns its epoch.
     fn stop(self) -> Result<i64> {
         self.is_over.store(true, Ordering::Relaxed);
-        self.heartbeats.join().map_err(|_| anyhow::anyhow!("the heartbeats panicked"))??;
+        self.heartbeats.join().map_err(|_| anyhow::anyhow!("the heartbeat thread panicked"))??;
         Ok(self.epoch)
     }
 }

@@ -77,7 +77,10 @@ fn commit(peer: &mut Peer, member: &Member, options: &Options) -> Result<()> {
     request.generation_id_or_member_epoch = member.epoch;
     let response = peer.call(&request, COMMIT_VERSION)?;
     let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-    ensure!(partitions.all(|partition| partition.error_code == 0), "refused: {response:?}");
+    ensure!(
+        partitions.all(|partition| partition.error_code == 0),
+        "the offset commit failed: {response:?}"
+    );
     Ok(())
 }
 

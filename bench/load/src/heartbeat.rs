@@ -72,7 +72,10 @@ pub fn beat(options: &Beating) -> Result<Value> {
     let members = told.into_iter().map(|(group, id, epoch)| Member { group, id, epoch });
     let frames = members.map(|member| frame(options.protocol, &member));
     let beats = Beats(frames.collect::<Result<_>>()?);
-    ensure!(!beats.0.is_empty() && options.pace.rate > 0, "nobody beats");
+    ensure!(
+        !beats.0.is_empty() && options.pace.rate > 0,
+        "there are no members to send heartbeats for"
+    );
     let lanes = open(&options.bootstrap, options.connections)?;
     Ok(open_loop(&options.pace, lanes, beats, check)?.report())
 }
@@ -116,8 +119,8 @@ fn frame(protocol: Protocol, member: &Member) -> Result<Vec<u8>> {
 fn check(answer: &[u8]) -> Result<u32> {
     let id = answer.first_chunk::<4>();
     let code = answer.get(ERROR_CODE_AT..ERROR_CODE_AT + 2);
-    let id = id.context("an answer without an id")?;
-    ensure!(code == Some(&[0, 0]), "a heartbeat is refused: {code:?}");
+    let id = id.context("the response has no correlation ID")?;
+    ensure!(code == Some(&[0, 0]), "a heartbeat was rejected: {code:?}");
     Ok(u32::from_be_bytes(*id))
 }
 

@@ -60,7 +60,12 @@ pub fn ask(
         .iter()
         .map(|node| (node.node_id, address(&node.host, node.port)))
         .collect();
-    let mut partitions = response.topics.into_iter().next().context("a topic")?.partitions;
+    let mut partitions = response
+        .topics
+        .into_iter()
+        .next()
+        .context("the response does not list the topic")?
+        .partitions;
     partitions.retain(|partition| partition.leader_id >= 0);
     Ok((partitions, nodes))
 }

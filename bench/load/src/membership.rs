@@ -77,7 +77,7 @@ pub fn ask<R: Request>(
                 | ErrorCode::NotCoordinator
                 | ErrorCode::ConcurrentTransactions,
             ) => thread::sleep(PAUSE),
-            refused => bail!("{:?} is refused: {refused:?}", R::API_KEY),
+            refused => bail!("{:?} was rejected: {refused:?}", R::API_KEY),
         }
         ensure!(Instant::now() < deadline, "no coordinator within {RESPONSE_TIMEOUT:?}");
     }
@@ -175,6 +175,6 @@ fn join_consumer(peer: &mut Peer, group: &str, topic: &str) -> Result<Member> {
         ..ConsumerGroupHeartbeatRequest::default()
     };
     let joined = ask(peer, &request, CONSUMER_HEARTBEAT_VERSION, |response| response.error_code)?;
-    joined.assignment.context("whoever joins is told its assignment")?;
+    joined.assignment.context("the join response has no assignment")?;
     Ok(Member { group: group.to_owned(), id, epoch: joined.member_epoch })
 }

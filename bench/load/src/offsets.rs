@@ -79,10 +79,12 @@ pub fn commit_request(group: &str, topic: &str, partitions: i32) -> OffsetCommit
 /// group in another partition.
 pub fn commit(options: &Committing) -> Result<Value> {
     let mut names = names_together(options.groups);
-    let last = names.last().context("a group")?.clone();
+    let last = names.last().context("at least one group is required")?.clone();
     let place = offsets_partition(&last);
     let mut elsewhere = (0..).map(|number: u64| format!("alone-{number}"));
-    let alone = elsewhere.find(|name| offsets_partition(name) != place).context("a name")?;
+    let alone = elsewhere
+        .find(|name| offsets_partition(name) != place)
+        .context("cannot find a group name for another partition")?;
     names.push(alone.clone());
     for_each(&options.bootstrap, options.connections, &names, |peer, group| {
         find(peer, Kind::Group, group)?;
@@ -111,13 +113,15 @@ pub fn wait(options: &Awaiting) -> Result<Value> {
     loop {
         match told(&mut peer, &options.bootstrap, &request) {
             Ok(Some(OFFSET)) => return Ok(json!({ "answered_at_ns": now_ns() })),
-            Ok(Some(other)) => bail!("{} has committed {other}", options.group),
+            Ok(Some(other)) => {
+                bail!("{} has the unexpected committed offset {other}", options.group)
+            }
             Ok(None) => {}
             Err(_) => peer = None,
         }
         ensure!(
             Instant::now() < deadline,
-            "{} is not loaded within {RESPONSE_TIMEOUT:?}",
+            "{} was not loaded within {RESPONSE_TIMEOUT:?}",
             options.group
         );
         thread::sleep(PAUSE);

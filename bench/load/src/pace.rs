@@ -104,7 +104,7 @@ pub fn open_loop(
         while answered < due_all {
             let places = watch.ready(RESPONSE_TIMEOUT)?;
             if places.is_empty() || sender.is_finished() && sent.load(Ordering::Acquire) < due_all {
-                bail!("{answered} of {due_all} requests were answered");
+                bail!("only {answered} of {due_all} requests received a response");
             }
             for place in places {
                 let lane = &mut lanes[place];

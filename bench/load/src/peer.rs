@@ -53,7 +53,7 @@ impl Peer {
         let frame = Bytes::from(frame);
         let mut reader = Reader::new(&frame);
         let header = decode_response_header(&mut reader, R::API_KEY, version)?;
-        ensure!(header.correlation_id == id, "an answer to another request");
+        ensure!(header.correlation_id == id, "the response has an unexpected correlation ID");
         Ok(R::Response::decode(&mut reader, version)?)
     }
 }

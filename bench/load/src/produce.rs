@@ -79,8 +79,8 @@ fn check(options: &Options, frame: &[u8]) -> Result<u32> {
     let at = ERROR_CODE_AFTER_NAME + options.topic.len();
     let id = frame.first_chunk::<4>();
     let code = frame.get(at..at + 2);
-    let id = id.context("an answer without an id")?;
-    ensure!(code == Some(&[0, 0]), "the server refused records: {code:?}");
+    let id = id.context("the response has no correlation ID")?;
+    ensure!(code == Some(&[0, 0]), "the server rejected records: {code:?}");
     Ok(u32::from_be_bytes(*id))
 }
 
@@ -109,7 +109,7 @@ fn closed(options: &Options, mut lanes: Vec<LoadConnection>) -> Result<RunStats>
     let mut answered = 0;
     while answered < sent_at.len() as u64 {
         let places = watch.ready(RESPONSE_TIMEOUT)?;
-        ensure!(!places.is_empty(), "no answer within {RESPONSE_TIMEOUT:?}");
+        ensure!(!places.is_empty(), "no response within {RESPONSE_TIMEOUT:?}");
         for place in places {
             let lane = &mut lanes[place];
             lane.read(&mut scratch)?;

@@ -86,7 +86,10 @@ pub fn run(options: &Options) -> Result<Value> {
     let members: Vec<Vec<i32>> = serde_json::from_value(joined["members"].clone())?;
     let run = &Run {
         options,
-        topic_id: joined["topic_id"].as_str().context("the id of a topic")?.parse()?,
+        topic_id: joined["topic_id"]
+            .as_str()
+            .context("the topic ID is missing or invalid")?
+            .parse()?,
         begun: Instant::now(),
         warm_ns: now_ns() + Duration::from_secs_f64(options.warm_up).as_nanos() as u64,
         acquired: AtomicU64::new(0),
@@ -234,7 +237,7 @@ impl Member<'_> {
         let bytes = data.records.as_ref().and_then(|records| records.bytes());
         for batch in BatchViews::new(bytes.context("acquired offsets without records")?) {
             let Ok(batch) = batch else { break };
-            for record in batch.plain_records()?.context("plain records")? {
+            for record in batch.plain_records()?.context("expected uncompressed records")? {
                 let record = record?;
                 let stamp = record.value.unwrap_or_default().first_chunk::<8>();
                 let due_ns = stamp.map_or(0, |ns| u64::from_be_bytes(*ns));
@@ -253,6 +256,6 @@ impl Member<'_> {
 }
 
 fn check(what: &str, code: i16) -> Result<()> {
-    ensure!(code == 0, "{what} is refused: {:?}", ErrorCode::from_code(code));
+    ensure!(code == 0, "{what} was rejected: {:?}", ErrorCode::from_code(code));
     Ok(())
 }

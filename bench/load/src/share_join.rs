@@ -74,7 +74,7 @@ pub fn run(options: &Options) -> Result<Value> {
         if is_shared && before == epochs {
             return Ok(json!({ "topic_id": topic_id, "members": assigned }));
         }
-        ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "the members have only {assigned:?}");
+        ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "the assignment is incomplete: {assigned:?}");
         thread::sleep(10 * PAUSE);
     }
 }

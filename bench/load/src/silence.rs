@@ -87,7 +87,7 @@ pub fn run(options: &Options) -> Result<Value> {
         let seen = ended.map(|seen| seen.unwrap_or_else(|_| bail!("a producer panicked")));
         seen.collect::<Result<_>>()
     })?;
-    ensure!(seen.iter().all(|(_, records)| *records > 0), "a partition took nothing at all");
+    ensure!(seen.iter().all(|(_, records)| *records > 0), "a partition acknowledged no records");
     let longest = seen.iter().map(|(silence, _)| *silence).max().unwrap_or_default();
     let records: u64 = seen.iter().map(|(_, records)| records).sum();
     Ok(json!({ "longest_ms": longest.as_secs_f64() * 1000.0, "records": records }))
@@ -148,7 +148,8 @@ fn produce(
 }
 
 fn connect(address: &str) -> Result<TcpStream> {
-    let address: SocketAddr = address.to_socket_addrs()?.next().context("an address")?;
+    let address: SocketAddr =
+        address.to_socket_addrs()?.next().context("cannot resolve the address")?;
     let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(LEADER_CHECK_INTERVAL))?;
@@ -163,12 +164,12 @@ fn exchange(stream: &mut TcpStream, frame: &[u8], should_wait: impl Fn() -> bool
     loop {
         match stream.peek(&mut length) {
             Ok(4) => break,
-            Ok(0) => bail!("the node has closed the connection"),
+            Ok(0) => bail!("the node closed the connection"),
             Ok(_) => {}
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
             Err(error) => return Err(error.into()),
         }
-        ensure!(should_wait(), "another node leads");
+        ensure!(should_wait(), "the leader changed");
     }
     let mut answer = vec![0; 4 + usize::try_from(u32::from_be_bytes(length))?];
     stream.read_exact(&mut answer)?;

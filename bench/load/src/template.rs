@@ -88,7 +88,7 @@ impl Template {
             ..ProduceRequest::default()
         };
         let frame = encoded(&request, PRODUCE_VERSION, 0)?;
-        let batch_at = find(&frame, &batch, 0).context("the frame holds the batch")?;
+        let batch_at = find(&frame, &batch, 0).context("cannot find the batch in the frame")?;
         let mut stamps = Vec::new();
         let mut from = batch_at;
         while let Some(at) = find(&frame, &STAMP, from) {

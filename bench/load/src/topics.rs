@@ -101,7 +101,7 @@ pub fn first_ack(options: &FirstAck) -> Result<Value> {
 fn try_once(options: &FirstAck, created: &mut bool, produce: &ProduceRequest) -> Result<bool> {
     let mut peer = Peer::connect(&options.bootstrap)?;
     if !*created {
-        *created = create_topics(&mut peer, std::slice::from_ref(&options.topic), (1, 1), &[])?;
+        *created = create_topics(&mut peer, std::slice::from_ref(&options.topic), 1, 1, &[])?;
         if !*created {
             return Ok(false);
         }
@@ -120,7 +120,8 @@ fn try_once(options: &FirstAck, created: &mut bool, produce: &ProduceRequest) ->
 fn create_topics(
     peer: &mut Peer,
     names: &[String],
-    (partitions, replicas): (i32, i16),
+    partitions: i32,
+    replicas: i16,
     configs: &[CreatableTopicConfig],
 ) -> Result<bool> {
     let topics = names.iter().map(|name| CreatableTopic {
@@ -146,7 +147,8 @@ pub fn create(options: &Create) -> Result<Value> {
     let mut peer = Peer::connect(&options.bootstrap)?;
     let mut configs = Vec::new();
     for pair in &options.config {
-        let (name, value) = pair.split_once('=').context("a configuration is key=value")?;
+        let (name, value) =
+            pair.split_once('=').context("a setting must have the form key=value")?;
         configs.push(CreatableTopicConfig {
             name: name.to_owned(),
             value: Some(value.to_owned()),
@@ -158,8 +160,7 @@ pub fn create(options: &Create) -> Result<Value> {
         None => vec![options.topic.clone()],
     };
     let begun = Instant::now();
-    let size = (options.partitions, options.replicas);
-    if !create_topics(&mut peer, &names, size, &configs)? {
+    if !create_topics(&mut peer, &names, options.partitions, options.replicas, &configs)? {
         bail!("{} was not created", options.topic);
     }
     Ok(json!({ "seconds": begun.elapsed().as_secs_f64() }))

@@ -135,14 +135,15 @@ impl Client {
     fn start(mut command: Command) -> Result<Client> {
         command.stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
-        let lines = BufReader::new(child.stdout.take().context("its output")?).lines();
+        let lines =
+            BufReader::new(child.stdout.take().context("cannot read the client's output")?).lines();
         Ok(Client { child, lines })
     }
 
     /// Waits for the client's next progress line. Returns the current time and the client's CPU
     /// time so far.
     fn reach(&mut self) -> Result<(Instant, f64)> {
-        self.lines.next().context("the client has ended early")??;
+        self.lines.next().context("the client exited early")??;
         Ok((Instant::now(), cpu_seconds(self.child.id())?))
     }
 }

@@ -99,7 +99,7 @@ impl Trio {
     }
 
     fn process(&mut self, place: usize) -> Result<Process> {
-        self.processes[place].take().context("the node runs")
+        self.processes[place].take().context("the node is not running")
     }
 
     fn restart(&mut self, place: usize) -> Result<()> {

@@ -105,7 +105,11 @@ impl PipelineFiles {
         let deadline = Instant::now() + WAIT_TIMEOUT;
         while self.lines_out()? < lines {
             worker.resident_mb()?;
-            ensure!(Instant::now() < deadline, "{} of {lines} lines came", self.lines_out()?);
+            ensure!(
+                Instant::now() < deadline,
+                "only {} of {lines} lines arrived",
+                self.lines_out()?
+            );
             thread::sleep(LOOK_AGAIN);
         }
         Ok(())

@@ -46,7 +46,7 @@ fn beat(suite: &Suite, process: &Process, protocol: &str, seconds: u64) -> Resul
     let members = suite.tools.load(&[&["join"], &common[..], &join].concat())?;
     let path = suite.tools.folder.join("members.json");
     fs::write(&path, members.to_string())?;
-    let path = path.to_str().context("a path in UTF-8")?;
+    let path = path.to_str().context("the path is not valid UTF-8")?;
     let seconds = seconds.to_string();
     let pace = ["--members", path, "--rate", HEARTBEATS_PER_SECOND, "--seconds", &seconds];
     let before = process.cpu_seconds()?;
@@ -115,7 +115,7 @@ pub fn loading(suite: &mut Suite) -> Result<()> {
         let names = suite.tools.load(&[&arguments[..], &sizes].concat())?;
         process.stop()?;
         let awaited = |name: &str| -> Result<Running> {
-            let group = names[name].as_str().context("a group's name")?;
+            let group = names[name].as_str().context("the report has no group name")?;
             await_offsets(&suite.tools, home.bootstrap(), &topic, group)
         };
         let waiting = [awaited("last")?, awaited("alone")?];

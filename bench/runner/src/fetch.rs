@@ -95,7 +95,7 @@ pub fn read_all_through(
     let field = |at: usize| row.get(at).and_then(|text| text.trim().parse::<f64>().ok());
     // Columns: start, end, MB, MB/s, messages, messages/s, rebalance ms, fetch ms, fetch MB/s, ...
     let (Some(megabytes), Some(fetch_rate)) = (field(2), field(8)) else {
-        anyhow::bail!("not a report: {text}");
+        anyhow::bail!("cannot parse the report: {text}");
     };
     let read_gb = megabytes * 1024.0 * 1024.0 / 1e9;
     Ok(vec![("cpu_s_per_gb", cpu / read_gb), ("mb_per_s", fetch_rate * 1.048_576)])

@@ -46,7 +46,7 @@ fn come_and_go(suite: &Suite, process: &Process, settings: &[String]) -> Result<
     let text = suite.tools.spawn_members(&arguments)?.output()?;
     let line = text.lines().last().unwrap_or_default();
     let report: Value =
-        serde_json::from_str(line).with_context(|| format!("not a report: {text}"))?;
+        serde_json::from_str(line).with_context(|| format!("cannot parse the report: {text}"))?;
     let told = FIGURES.iter().filter(|name| !report[**name].is_null());
     told.map(|name| Ok((*name, number(&report, name)?))).collect()
 }

@@ -21,7 +21,7 @@ pub fn median_us(count: u64, mut ask: impl FnMut(u64) -> Result<()>) -> Result<f
         times.push(begun.elapsed().as_secs_f64() * 1e6);
     }
     times.sort_by(f64::total_cmp);
-    times.get(times.len() / 2).copied().context("no request")
+    times.get(times.len() / 2).copied().context("no requests were sent")
 }
 
 /// A connection that stays open.

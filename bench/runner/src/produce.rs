@@ -160,9 +160,15 @@ pub fn load_batches_through(
 /// Parses records per second from the tool's last line: "1000 records sent, 27027.0 records/sec
 /// (26.39 MB/sec), ...".
 pub fn records_per_second(text: &str) -> Result<f64> {
-    let line = text.lines().rfind(|line| line.contains("99.9th")).context("a last line")?;
-    let part = line.split(',').find(|part| part.contains("records/sec")).context("a rate")?;
-    Ok(part.split_whitespace().next().context("a number")?.parse()?)
+    let line = text
+        .lines()
+        .rfind(|line| line.contains("99.9th"))
+        .context("the producer printed no summary line")?;
+    let part = line
+        .split(',')
+        .find(|part| part.contains("records/sec"))
+        .context("the summary line has no rate")?;
+    Ok(part.split_whitespace().next().context("the rate is empty")?.parse()?)
 }
 
 /// Settings for `ottla-load produce`.
@@ -289,7 +295,11 @@ pub fn latency(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     let probe = LoadSettings { seconds: suite.seconds(10), ..LoadSettings::default() };
     let seen = run_load(suite, duo.of(Side::Kafka), &probe)?;
-    let most = seen.iter().find(|(name, _)| *name == "requests_per_s").context("a rate")?.1;
+    let most = seen
+        .iter()
+        .find(|(name, _)| *name == "requests_per_s")
+        .context("the report has no request rate")?
+        .1;
     for percent in [20_u32, 50, 80] {
         let rate = (most * f64::from(percent) / 100.0) as u64;
         let own = LoadSettings { rate, seconds: suite.seconds(30), ..LoadSettings::default() };

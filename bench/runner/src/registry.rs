@@ -101,7 +101,11 @@ fn fill(binary: &Path, bootstrap: &str) -> Result<()> {
              {{\"subject\":\"subject-{id}\",\"version\":1,\"id\":{id},\"schema\":{text},\"deleted\":false}}"
         )?;
     }
-    producer.stdin.take().context("piped")?.write_all(lines.as_bytes())?;
+    producer
+        .stdin
+        .take()
+        .context("cannot write to the producer's input")?
+        .write_all(lines.as_bytes())?;
     ensure!(producer.wait()?.success(), "the schemas were not written");
     Ok(())
 }

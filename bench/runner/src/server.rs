@@ -241,7 +241,7 @@ impl Process {
 
     /// Adds the end of the log to a failed measurement, which means that the server has exited.
     fn told(&self, figure: Result<f64>) -> Result<f64> {
-        figure.with_context(|| format!("the server ended:\n{}", self.log()))
+        figure.with_context(|| format!("the server exited:\n{}", self.log()))
     }
 
     /// Sends the named signal to the server.
@@ -257,7 +257,7 @@ impl Process {
         self.signal("TERM")?;
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         while self.child.try_wait()?.is_none() {
-            ensure!(Instant::now() < deadline, "the server did not end:\n{}", self.log());
+            ensure!(Instant::now() < deadline, "the server did not shut down:\n{}", self.log());
             thread::sleep(Duration::from_millis(10));
         }
         Ok(())
@@ -315,7 +315,11 @@ fn ottla_settings(folder: &Path, port: u16) -> String {
 fn format_storage(mut tool: Command, properties: &Path) -> Result<()> {
     tool.args(["format", "--cluster-id", CLUSTER_ID, "--config"]);
     let done = tool.arg(properties).output().with_context(|| format!("cannot start {tool:?}"))?;
-    ensure!(done.status.success(), "cannot format: {}", String::from_utf8_lossy(&done.stderr));
+    ensure!(
+        done.status.success(),
+        "cannot format the log directory: {}",
+        String::from_utf8_lossy(&done.stderr)
+    );
     Ok(())
 }
 

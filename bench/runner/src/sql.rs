@@ -81,7 +81,7 @@ pub fn queries(suite: &mut Suite) -> Result<()> {
             Way::Sql => {
                 let id = stage.application(topology)?;
                 let statements = statements.replace("$results", &format!("{id}.results"));
-                let (mut server, _) = serve(suite, &stage, &id, (values, &statements))?;
+                let (mut server, _) = serve(suite, &stage, &id, values, &statements)?;
                 server.find_group(&stage, &format!("_confluent-ksql-{id}_query_"))?;
                 stage.measured(server)
             }
@@ -106,7 +106,8 @@ fn serve(
     suite: &Suite,
     stage: &Stage,
     id: &str,
-    (values, statements): (&str, &str),
+    values: &str,
+    statements: &str,
 ) -> Result<(Running, String)> {
     let address = format!("127.0.0.1:{}", free_port()?);
     let file = |kind: &str| suite.tools.folder.join(format!("{id}.{kind}"));
@@ -129,7 +130,7 @@ fn serve(
 /// Returns the records scanned per CPU second by a highly selective query.
 fn selected(suite: &Suite, stage: &Stage, records: u64) -> Result<f64> {
     let id = stage.application("select")?;
-    let (mut server, address) = serve(suite, stage, &id, (PLAIN, ""))?;
+    let (mut server, address) = serve(suite, stage, &id, PLAIN, "")?;
     server.wait(|_| Ok(TcpStream::connect(&address).is_ok()))?;
     let mut query = Command::new(&suite.tools.binary);
     query.args(["sql", &format!("http://{address}"), "--output", "csv", "--execute"]);

@@ -53,7 +53,7 @@ impl Stage {
         })?;
         home.set_variables(&variables);
         let stage = Stage { node: home.start()?, store, variables, _home: home };
-        until("the store takes an object", || {
+        until("MinIO to accept an object", || {
             stage.store.cpu_seconds().context("hint: put minio on the PATH")?;
             Ok(stage.put(suite, 1, 1).is_ok())
         })?;
@@ -73,7 +73,7 @@ impl Stage {
 fn until(what: &str, is_so: impl Fn() -> Result<bool>) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
     while !is_so()? {
-        ensure!(Instant::now() < deadline, "waited in vain until {what}");
+        ensure!(Instant::now() < deadline, "timed out waiting for {what}");
         thread::sleep(PAUSE);
     }
     Ok(())
@@ -85,7 +85,7 @@ pub fn old_records(suite: &mut Suite) -> Result<()> {
     let node = &stage.node;
     let bytes = suite.scaled(2_000_000_000);
     let remote = filled_with(suite, node, bytes, &TIERED)?;
-    until("all records have left the disk", || Ok(node.bytes_on_disk(&remote)? == 0))?;
+    until("the local segments to be deleted", || Ok(node.bytes_on_disk(&remote)? == 0))?;
     let local = filled_with(suite, node, bytes, &[SEGMENTS])?;
     for (case, is_cold) in [("beside the page cache", false), ("beside the disk", true)] {
         suite.compare(case, ["store", "disk"], |suite, side| {

@@ -233,7 +233,7 @@ impl Running {
             found.replace(own.map(str::to_owned));
             Ok(found.borrow().is_some())
         })?;
-        self.group = found.take().context("a group")?;
+        self.group = found.take().context("cannot find the consumer group")?;
         Ok(())
     }
 
@@ -265,7 +265,7 @@ impl Running {
 
     pub(super) fn stop(mut self) -> Result<()> {
         let asked = Command::new("kill").arg(self.child.id().to_string()).status()?;
-        ensure!(asked.success(), "cannot end {}", self.id);
+        ensure!(asked.success(), "cannot stop {}", self.id);
         self.child.wait()?;
         Ok(())
     }

@@ -132,5 +132,5 @@ pub fn number_of(figures: &Figures, name: &str) -> f64 {
 
 /// Returns the named number from a JSON report.
 pub fn number(report: &Value, name: &str) -> Result<f64> {
-    report[name].as_f64().with_context(|| format!("{name} in {report}"))
+    report[name].as_f64().with_context(|| format!("{name} is missing from {report}"))
 }

@@ -99,7 +99,7 @@ impl Tools {
                 let program = self.folder.join("librdkafka-client");
                 if !program.exists() {
                     let library = clients.librdkafka()?;
-                    let folder = library.parent().context("the folder of librdkafka")?;
+                    let folder = library.parent().context("librdkafka has no parent directory")?;
                     let mut compiler = Command::new("cc");
                     compiler.arg("-O2").arg(sources.join("client.c")).arg(&library).arg("-o");
                     compiler.arg(&program).arg(format!("-Wl,-rpath,{}", folder.display()));
@@ -211,7 +211,7 @@ impl Running {
 
     /// Waits for the tool to exit and returns its standard output.
     pub fn output(mut self) -> Result<String> {
-        let Some(child) = self.child.take() else { bail!("it has ended already") };
+        let Some(child) = self.child.take() else { bail!("the process has already exited") };
         let Output { status, stdout, stderr } = child.wait_with_output()?;
         let text = String::from_utf8_lossy(&stdout).into_owned();
         if !status.success() {
@@ -223,7 +223,7 @@ impl Running {
     /// Waits for `ottla-load` to exit and parses its JSON report.
     pub fn report(self) -> Result<Value> {
         let text = self.output()?;
-        serde_json::from_str(&text).with_context(|| format!("not a report: {text}"))
+        serde_json::from_str(&text).with_context(|| format!("cannot parse the report: {text}"))
     }
 }
 

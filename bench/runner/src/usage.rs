@@ -11,11 +11,11 @@ pub fn cpu_seconds(process: u32) -> Result<f64> {
     let text = read(process, "stat")?;
     // The name in parentheses may contain any character. utime and stime are the 12th and 13th
     // fields after it.
-    let (_, behind) = text.rsplit_once(')').context("a stat line")?;
+    let (_, behind) = text.rsplit_once(')').context("cannot parse the process statistics")?;
     let mut fields = behind.split_whitespace().skip(11);
     let mut ticks = || fields.next().and_then(|field| field.parse::<f64>().ok());
-    let user = ticks().context("utime")?;
-    let system = ticks().context("stime")?;
+    let user = ticks().context("cannot parse utime")?;
+    let system = ticks().context("cannot parse stime")?;
     Ok((user + system) / TICKS)
 }
 
@@ -32,8 +32,9 @@ pub fn peak_mb(process: u32) -> Result<f64> {
 fn megabytes(process: u32, name: &str) -> Result<f64> {
     let text = read(process, "status")?;
     let line = text.lines().find_map(|line| line.strip_prefix(name));
-    let kilobytes =
-        line.and_then(|rest| rest.split_whitespace().next()).context("a status line")?;
+    let kilobytes = line
+        .and_then(|rest| rest.split_whitespace().next())
+        .context("cannot parse the process status")?;
     Ok(kilobytes.parse::<f64>()? * 1024.0 / 1e6)
 }
 

@@ -14,7 +14,7 @@ const LINT_LEVEL: &str = "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__";
 /// Returns the root of the work tree in which this crate was compiled.
 pub fn root() -> &'static Path {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
-    folder.ancestors().nth(2).expect("the package lies two folders below the root")
+    folder.ancestors().nth(2).expect("the package is two directories below the root")
 }
 
 /// Returns cargo's target directory: `CARGO_TARGET_DIR`, or `target` in the project root.

@@ -61,7 +61,7 @@ impl Report {
         for entry in &self.entries {
             println!("{entry}");
         }
-        println!("{:5.1} min  in all", took.as_secs_f64() / 60.0);
+        println!("{:5.1} min  total", took.as_secs_f64() / 60.0);
         let passed: u64 = self.entries.iter().map(|entry| entry.passed).sum();
         let mut failed: u64 = self.entries.iter().map(|entry| entry.failed).sum();
         if strict {

@@ -95,7 +95,7 @@ pub fn select(lanes: Vec<TestSuite>, names: &[String]) -> Result<Vec<TestSuite>>
     };
     for name in names {
         let exists = lanes.iter().any(|lane| matches(lane, name));
-        ensure!(exists, "no lane begins with {name}\nhint: --list shows the lanes");
+        ensure!(exists, "no test suite starts with {name}\nhint: --list shows the test suites");
     }
     Ok(lanes.iter().filter(|lane| names.iter().any(|name| matches(lane, name))).cloned().collect())
 }

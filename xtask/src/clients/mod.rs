@@ -27,7 +27,8 @@ use work::Programs;
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Run only these test suites, short or long. A prefix selects all suites that start with it
-    lanes: Vec<String>,
+    #[arg(value_name = "NAME")]
+    suites: Vec<String>,
     /// List the test suites and their expected durations
     #[arg(long)]
     list: bool,
@@ -44,10 +45,10 @@ pub struct Options {
 
 /// Runs the selected suites and returns an error if any of them fails.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let lanes = if options.lanes.is_empty() && !options.list {
+    let lanes = if options.suites.is_empty() && !options.list {
         lanes::short()
     } else {
-        lane::select([lanes::short(), lanes::long(root)?].concat(), &options.lanes)?
+        lane::select([lanes::short(), lanes::long(root)?].concat(), &options.suites)?
     };
     if options.list {
         for lane in &lanes {
@@ -87,7 +88,7 @@ fn build(root: &Path) -> Result<PathBuf> {
         bail!("the node does not compile");
     }
     if begun.elapsed() > Duration::from_secs(10) {
-        println!("== build of the node: {:.1} min", begun.elapsed().as_secs_f64() / 60.0);
+        println!("== built the node in {:.1} min", begun.elapsed().as_secs_f64() / 60.0);
     }
     Ok(target_folder(root).join("debug/ottla"))
 }

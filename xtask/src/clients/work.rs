@@ -100,7 +100,12 @@ pub fn run(root: &Path, programs: &Programs, lane: &TestSuite, path: &Path) -> R
     if failed > 0 {
         let lines: Vec<&str> = text.lines().collect();
         let shown = &lines[lines.len().saturating_sub(SHOWN_LINES_MAX)..];
-        println!("== {} failed; {} ends with\n{}", lane.name, path.display(), shown.join("\n"));
+        println!(
+            "== {} failed; last lines of {}:\n{}",
+            lane.name,
+            path.display(),
+            shown.join("\n")
+        );
     }
     let name = lane.name.clone();
     Ok(Entry { name, passed, failed, skipped: None, took: begun.elapsed() })

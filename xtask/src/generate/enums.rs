@@ -50,7 +50,7 @@ fn api_key(definitions: &[&Definition]) -> Result<String> {
     let responses = of_kind(definitions, "kafka-clients", "response");
     let (mut variants, mut from, mut facts, mut all) = Default::default();
     for ((key, request), (response_key, response)) in requests.iter().zip(&responses) {
-        let name = request.name.strip_suffix("Request").context("name of a request")?;
+        let name = request.name.strip_suffix("Request").context("invalid request name")?;
         anyhow::ensure!(key == response_key, "{name} has no response");
         let versions = request.valid()?;
         let listeners: Vec<String> = request
@@ -125,7 +125,7 @@ fn bodies(definitions: &[&Definition]) -> Result<String> {
             <(String, String, String, String, String, String)>::default();
         for (_, definition) in of_kind(definitions, "kafka-clients", kind) {
             let message = &definition.name;
-            let name = message.strip_suffix(suffix).context("name of a body")?;
+            let name = message.strip_suffix(suffix).context("invalid request or response name")?;
             writeln!(variants, "/// `{message}`.\n{name}(Box<super::{message}>),")?;
             writeln!(
                 decode,

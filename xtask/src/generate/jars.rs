@@ -52,7 +52,9 @@ pub fn fetch(cache: &Path, version: &str) -> Result<PathBuf> {
         .arg(&project_file)
         .arg(format!("-DoutputDirectory={}", folder.display()))
         .status()
-        .context("cannot start mvn\nhint: install Maven, or pass a folder of jars with --jars")?;
+        .context(
+            "cannot start mvn\nhint: install Maven, or pass a directory of jars with --jars",
+        )?;
     if !status.success() {
         bail!("Maven could not fetch the artifacts of Apache Kafka {version}");
     }
@@ -79,7 +81,7 @@ pub fn read_definitions(folder: &Path, version: &str) -> Result<Vec<Definition>>
             found.push(definitions::from_resource(&text, artifact).context(name)?);
         }
         if found.is_empty() {
-            bail!("{} holds no definitions", path.display());
+            bail!("{} contains no message definitions", path.display());
         }
         found.sort_by(|left, right| left.name.cmp(&right.name));
         all.extend(found);

@@ -59,11 +59,11 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         return Ok(());
     }
     if stale.is_empty() {
-        println!("generated messages are current");
+        println!("generated messages are up to date");
         return Ok(());
     }
     bail!(
-        "generated messages are not current: {}\nhint: run `cargo xtask gen --offline`",
+        "generated messages are out of date: {}\nhint: run `cargo xtask gen --offline`",
         stale.join(", ")
     )
 }
@@ -91,7 +91,7 @@ fn render(root: &Path, check: bool) -> Result<Vec<String>> {
     let text = fs::read_to_string(root.join(DEFINITIONS))
         .with_context(|| format!("cannot read {DEFINITIONS}"))?;
     let mut files = format(root, render::files(&definitions::from_json(&text)?)?)?;
-    let table = files.remove(render::TEST_TABLE).context("the table for the tests is rendered")?;
+    let table = files.remove(render::TEST_TABLE).context("the test table was not generated")?;
     let mut stale = Vec::new();
     for orphan in orphans(&root.join(MESSAGES), &files)? {
         if !check {
@@ -143,7 +143,7 @@ fn format(root: &Path, files: BTreeMap<String, String>) -> Result<BTreeMap<Strin
         .status()
         .context("cannot start rustfmt")?;
     if !status.success() {
-        bail!("rustfmt refused the generated code in {}", folder.display());
+        bail!("rustfmt failed on the generated code in {}", folder.display());
     }
     let names = files.into_keys();
     let formatted = names

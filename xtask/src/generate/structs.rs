@@ -55,7 +55,7 @@ pub enum Shape {
 impl<'a> Schema<'a> {
     pub fn new(definition: &'a Definition) -> Result<Schema<'a>> {
         let valid = definition.valid()?;
-        ensure!(valid.last < i16::MAX, "{} has no last version", definition.name);
+        ensure!(valid.last < i16::MAX, "{} has no maximum version", definition.name);
         let mut schema = Schema {
             definition,
             module: naming::snake_case(&definition.name),
@@ -71,7 +71,7 @@ impl<'a> Schema<'a> {
 
     pub fn structure(&self, name: &str) -> Result<&Structure> {
         let found = self.structures.iter().find(|structure| structure.name == name);
-        found.with_context(|| format!("{} has no structure {name}", self.definition.name))
+        found.with_context(|| format!("{} has no struct named {name}", self.definition.name))
     }
 
     /// Returns the minimum encoded size of an element across `versions`, which is at least one
@@ -108,7 +108,7 @@ impl<'a> Schema<'a> {
 
     fn add(&mut self, name: &str, versions: Versions, fields: &[Field]) -> Result<()> {
         if self.structure(name).is_ok() {
-            bail!("{} has two structures {name}", self.definition.name);
+            bail!("{} has two structs named {name}", self.definition.name);
         }
         let resolved = fields
             .iter()
@@ -161,7 +161,7 @@ impl StructField {
         let never_flexible = match field.flexible_versions.as_deref() {
             None => false,
             Some("none") => true,
-            Some(other) => bail!("flexible versions {other} of a field"),
+            Some(other) => bail!("unsupported flexible versions for a field: {other}"),
         };
         Ok(StructField {
             kafka_name: naming::camel_case(&field.name),
@@ -200,13 +200,13 @@ impl StructField {
             (Shape::Number("f64"), text) => format!("{:?}", text.unwrap_or("0").parse::<f64>()?),
             (Shape::Number(_), text) => integer(text.unwrap_or("0"))?,
             (Shape::String, Some(text)) => format!("{text:?}.to_owned()"),
-            (_, Some(text)) => bail!("default {text} of a {:?}", self.shape),
+            (_, Some(text)) => bail!("unsupported default {text} for type {:?}", self.shape),
             (Shape::String, None) => "String::new()".to_owned(),
             (Shape::Uuid, None) => "Uuid::ZERO".to_owned(),
             (Shape::Bytes, None) => "Bytes::new()".to_owned(),
             (Shape::Array(_), None) => "Vec::new()".to_owned(),
             (Shape::Struct(name), None) => format!("{name}::default()"),
-            (Shape::Records, None) => bail!("record data is null by default"),
+            (Shape::Records, None) => bail!("the default of a records field must be null"),
         };
         Ok(if self.optional { format!("Some({plain})") } else { plain })
     }
@@ -278,7 +278,7 @@ fn integer(text: &str) -> Result<String> {
         Some(hexadecimal) => i64::from_str_radix(hexadecimal, 16),
         None => text.parse(),
     };
-    Ok(value.with_context(|| format!("default {text} is no integer"))?.to_string())
+    Ok(value.with_context(|| format!("default {text} is not an integer"))?.to_string())
 }
 
 impl Shape {

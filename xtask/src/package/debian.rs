@@ -45,7 +45,7 @@ pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
     build.args(["--root-owner-group", "-Zxz", package.compression.option(), "--build"]);
     build.arg(&tree).arg(&path);
     stdout_of(build.env("SOURCE_DATE_EPOCH", &package.date))
-        .context("dpkg-deb, of Debian's dpkg")?;
+        .context("cannot build the Debian package with dpkg-deb")?;
     fs::remove_dir_all(tree)?;
     Ok(path)
 }

@@ -14,7 +14,7 @@ const PACKED_RELOCATIONS: GlibcVersion = GlibcVersion { major: 2, minor: 36 };
 pub fn required(binary: &[u8]) -> Result<GlibcVersion> {
     let versions = memmem::find_iter(binary, PREFIX)
         .filter_map(|index| parse(&binary[index + PREFIX.len()..]));
-    versions.max().context("the binary names no version of glibc")
+    versions.max().context("the binary does not reference a glibc version")
 }
 
 /// Fails if a binary that requires `version` would not start on every supported distribution.

@@ -79,7 +79,8 @@ impl Options {
         targets.dedup();
         ensure!(
             self.binary.is_none() || targets.len() == 1,
-            "one binary cannot serve several targets\nhint: name one --target, or omit --binary and OTTLA_BINARY"
+            "one binary cannot be packaged for several targets\n\
+             hint: pass one --target, or omit --binary and OTTLA_BINARY"
         );
         ensure!(
             !self.has_trial() || (host.os == Os::Linux && targets.contains(&host)),
@@ -186,7 +187,7 @@ fn outside(path: &Path, folder: &Path) -> Result<PathBuf> {
     let path = path.canonicalize().with_context(|| path.display().to_string())?;
     ensure!(
         !folder.canonicalize().is_ok_and(|folder| path.starts_with(folder)),
-        "{} lies in the folder that is written anew\nhint: move it elsewhere",
+        "{} is in the output directory, which will be deleted\nhint: move it elsewhere",
         path.display()
     );
     Ok(path)
@@ -217,7 +218,8 @@ fn ensure_committed(root: &Path) -> Result<()> {
     let changed = stdout_of(&mut changed)?;
     ensure!(
         changed.is_empty(),
-        "the work tree has changes\nhint: commit them, or name a --binary\n{changed}"
+        "the work tree has uncommitted changes\n\
+         hint: commit them, or pass --binary\n{changed}"
     );
     Ok(())
 }
@@ -232,7 +234,7 @@ fn version(runner: &Runner, binary: &Path) -> Result<String> {
 
 /// Writes a file with this mode, creating its parent directories.
 fn write(path: &Path, content: &[u8], mode: u32) -> Result<()> {
-    fs::create_dir_all(path.parent().context("a file lies in a folder")?)?;
+    fs::create_dir_all(path.parent().context("the path has no parent directory")?)?;
     fs::write(path, content).with_context(|| path.display().to_string())?;
     Ok(fs::set_permissions(path, fs::Permissions::from_mode(mode))?)
 }

@@ -56,14 +56,14 @@ pub fn run(built: &Built<'_>, installs: bool, earlier: Option<&Path>) -> Result<
         note("upgrade", dpkg::test_upgrade(machine(4)?, earlier, built.debian));
     }
     fs::remove_dir_all(&scratch)?;
-    outcome.close("packages do not work")
+    outcome.close("package checks failed")
 }
 
 fn test_checksums(built: &Built<'_>) -> Result<()> {
     let mut check = Command::new("sha256sum");
     let checked = stdout_of(check.args(["--check", CHECKSUMS]).current_dir(&built.package.folder))?;
     let files = fs::read_dir(&built.package.folder)?.count();
-    ensure!(checked.lines().count() + 1 == files, "not all files have one:\n{checked}");
+    ensure!(checked.lines().count() + 1 == files, "some files have no checksum:\n{checked}");
     Ok(())
 }
 
@@ -120,7 +120,7 @@ fn test_image(mut machine: Machine, built: &Built<'_>) -> Result<()> {
     std::os::unix::fs::chown(&home, Some(user), Some(group))?;
     let mut words: Vec<String> = serde_json::from_str(instruction("ENTRYPOINT")?)?;
     words.extend(serde_json::from_str::<Vec<String>>(instruction("CMD")?)?);
-    machine.start_as((user, group), &home, words.iter().map(String::as_str))?;
+    machine.start_as(user, group, &home, words.iter().map(String::as_str))?;
     machine.follow_readme()?;
     machine.console_shows("greetings")
 }

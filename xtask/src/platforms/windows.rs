@@ -14,7 +14,7 @@ use crate::cross::{Runner, Target};
 
 pub fn check(build: &Build<'_>, table: &mut Table) -> Result<()> {
     let target = Target::WINDOWS;
-    let description = "ottla.exe; it, client, streams and serializers pass clippy";
+    let description = "ottla.exe; client, streams, serializers and ottla pass clippy";
     let binary = table.step(Stage::Linked, description, || {
         build.toolchain(target)?.build_with_lints(&PACKAGES)
     })?;

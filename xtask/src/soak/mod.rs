@@ -30,7 +30,7 @@ const HISTORY_FILE: &str = "soak-history.json";
 pub struct Options {
     /// Run only these test suites. A prefix selects all suites that start with it
     #[arg(value_name = "NAME")]
-    lanes: Vec<String>,
+    suites: Vec<String>,
     /// Time limit in minutes, excluding the build. The first suite runs even if it takes longer
     #[arg(long, value_name = "N", required_unless_present = "list")]
     minutes: Option<u32>,
@@ -42,10 +42,12 @@ pub struct Options {
 
 /// Runs suites until the time limit, and returns an error if any of them failed.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let lanes = lane::select(lanes::soak(root)?, &options.lanes)?;
+    let lanes = lane::select(lanes::soak(root)?, &options.suites)?;
     let history_file = cache_folder()?.join(HISTORY_FILE);
     let history = History::load(&history_file).unwrap_or_else(|error| {
-        eprintln!("warning: {error:#}\nhint: the next lane that ends starts a new history");
+        eprintln!(
+            "warning: {error:#}\nhint: a new history starts when the next test suite finishes"
+        );
         History::default()
     });
     let minutes = options.minutes.map_or(f64::INFINITY, f64::from);

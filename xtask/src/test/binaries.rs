@@ -70,7 +70,7 @@ pub fn compiled(mut command: Command) -> Result<Vec<Binary>> {
 fn listed(output: &str) -> Result<Vec<Binary>> {
     let mut binaries = Vec::new();
     for line in output.lines().filter(|line| line.starts_with('{')) {
-        let message: Message = serde_json::from_str(line).context("a message of cargo")?;
+        let message: Message = serde_json::from_str(line).context("cannot parse cargo's output")?;
         let is_test = message.reason == "compiler-artifact"
             && message.profile.is_some_and(|profile| profile.test);
         let (Some(path), Some(manifest), Some(target), true) =

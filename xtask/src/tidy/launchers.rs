@@ -7,40 +7,40 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-/// The text before and after the subcommand, in shell and Windows launchers.
-const SHELL: (&str, &str) = ("ottla-run\" ", " \"$@\"");
-const WINDOWS: (&str, &str) = ("ottla-run.bat\" ", " %*");
-
 pub fn check(root: &Path, findings: &mut Vec<Finding>) -> Result<()> {
-    let shell = verbs(&root.join("bin"), "sh", SHELL)?;
-    let windows = verbs(&root.join("bin/windows"), "bat", WINDOWS)?;
+    let shell = verbs(&root.join("bin"), "sh", "ottla-run\" ", " \"$@\"")?;
+    let windows = verbs(&root.join("bin/windows"), "bat", "ottla-run.bat\" ", " %*")?;
     for (name, verb) in &shell {
         match windows.get(name) {
             Some(twin) if twin == verb && !verb.is_empty() => {}
             Some(twin) => findings.push(Finding::new(
                 "launcher",
                 format!("bin/windows/{name}.bat"),
-                format!("runs `{twin}`, its twin runs `{verb}`"),
+                format!("runs `{twin}`, but the shell launcher runs `{verb}`"),
             )),
             None => {
-                findings.push(Finding::new("launcher", format!("bin/{name}.sh"), "has no twin"));
+                findings.push(Finding::new(
+                    "launcher",
+                    format!("bin/{name}.sh"),
+                    "has no Windows launcher",
+                ));
             }
         }
     }
     let alone = windows.keys().filter(|name| !shell.contains_key(*name) && *name != "ottla-run");
-    findings
-        .extend(alone.map(|name| {
-            Finding::new("launcher", format!("bin/windows/{name}.bat"), "has no twin")
-        }));
+    findings.extend(alone.map(|name| {
+        Finding::new("launcher", format!("bin/windows/{name}.bat"), "has no shell launcher")
+    }));
     Ok(())
 }
 
 /// Returns the subcommand of each launcher in `folder`, by name. The map is empty if the directory
-/// does not exist.
+/// does not exist. `before` and `after` are the text around the subcommand.
 fn verbs(
     folder: &Path,
     extension: &str,
-    (before, after): (&str, &str),
+    before: &str,
+    after: &str,
 ) -> Result<BTreeMap<String, String>> {
     let mut verbs = BTreeMap::new();
     if !folder.is_dir() {

@@ -46,7 +46,7 @@ pub fn run(root: &Path) -> Result<()> {
         println!("{finding}");
     }
     if !findings.is_empty() {
-        bail!("{} things are not tidy", findings.len());
+        bail!("found {} tidy violations", findings.len());
     }
     println!("tidy");
     Ok(())

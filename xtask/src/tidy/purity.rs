@@ -3,7 +3,7 @@
 use super::Finding;
 use super::source::{File, Tree};
 
-const PURE: [&str; 20] = [
+const PURE: [&str; 22] = [
     "file-formats",
     "iceberg",
     "wire",
@@ -66,7 +66,11 @@ fn of_source(file: &File, findings: &mut Vec<Finding>) {
     for line in file.production().lines() {
         let code = line.split("//").next().unwrap_or_default();
         for impure in IMPURE.iter().filter(|impure| code.contains(**impure)) {
-            findings.push(Finding::new("pure", &file.path, format!("a pure crate names {impure}")));
+            findings.push(Finding::new(
+                "pure",
+                &file.path,
+                format!("a pure crate must not use {impure}"),
+            ));
         }
     }
 }
@@ -79,7 +83,7 @@ fn of_manifest(file: &File, findings: &mut Vec<Finding>) {
             findings.push(Finding::new(
                 "pure",
                 &file.path,
-                format!("a pure crate depends on {name}"),
+                format!("a pure crate must not depend on {name}"),
             ));
         }
     }

@@ -25,11 +25,7 @@ pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
         of_production(file, findings);
         of_doc_comments(file, findings);
         for word in NOT_IN_TESTS.iter().filter(|word| file.tests().contains(**word)) {
-            findings.push(Finding::new(
-                "test",
-                &file.path,
-                format!("a test must not say `{word}`"),
-            ));
+            findings.push(Finding::new("test", &file.path, format!("tests must not use `{word}`")));
         }
     }
 }
@@ -41,7 +37,7 @@ fn of_examples(tree: &Tree, findings: &mut Vec<Finding>) {
         let folder = manifest.path.trim_end_matches("Cargo.toml");
         let own = tree.rust().filter(|file| file.path.starts_with(folder));
         if own.filter(|file| has_example(&file.text)).count() > 0 {
-            let detail = "has examples and does not test them";
+            let detail = "has doc examples but disables doc tests";
             findings.push(Finding::new("examples", &manifest.path, detail));
         }
     }
@@ -69,7 +65,7 @@ fn of_doc_comments(file: &File, findings: &mut Vec<Finding>) {
         let first = comment.and_then(|comment| comment.split_whitespace().next());
         if !is_open && first.is_some_and(|word| FORBIDDEN_OPENERS.contains(&word)) {
             let place = format!("{}:{}", file.path, number + 1);
-            let detail = "a doc comment opens with a noun or a verb";
+            let detail = "a doc comment must start with a noun or a verb";
             findings.push(Finding::new("words", place, detail));
         }
         is_open = first.is_some();
@@ -83,7 +79,7 @@ fn of_production(file: &File, findings: &mut Vec<Finding>) {
             findings.push(Finding::new(
                 "production",
                 &file.path,
-                format!("production code says `{word}`"),
+                format!("production code must not use `{word}`"),
             ));
         }
     }

@@ -102,7 +102,7 @@ impl Stage {
         ];
         worker.stop()?;
         let written = self.records(tools, &topic)?;
-        ensure!(written == all, "{written} records came in place of {all}");
+        ensure!(written == all, "expected {all} records, but found {written}");
         self.tool(tools, &["topics", "--delete", "--topic", &topic])?;
         Ok(figures)
     }
@@ -154,7 +154,11 @@ impl Stage {
                 return Ok(());
             }
             worker.resident_mb()?;
-            ensure!(Instant::now() < deadline, "{written} of {wanted} came:\n{}", worker.log());
+            ensure!(
+                Instant::now() < deadline,
+                "only {written} of {wanted} records arrived:\n{}",
+                worker.log()
+            );
             thread::sleep(LOOK_AGAIN);
         }
     }

@@ -51,7 +51,7 @@ impl MariaDb {
         let deadline = Instant::now() + WAIT_TIMEOUT;
         while database.run("DO 0").is_err() {
             database.process.resident_mb()?;
-            ensure!(Instant::now() < deadline, "MariaDB never answered");
+            ensure!(Instant::now() < deadline, "MariaDB did not respond");
             thread::sleep(LOOK_AGAIN);
         }
         Ok(database)

@@ -4,6 +4,8 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use ottla_time::ExponentialBackoff;
+
 /// Failures allowed before throttling starts. The limit per address is higher, because many users
 /// may share a proxy.
 const FREE_FAILURES_OF_USER: u32 = 5;
@@ -53,7 +55,8 @@ impl Failures {
     /// Returns the time until the next attempt is allowed.
     fn pause(&self, free_failures: u32, now: Instant) -> Duration {
         let Some(excess) = self.count.checked_sub(free_failures) else { return Duration::ZERO };
-        let pause = Duration::from_secs(1 << excess.min(8)).min(PAUSE_MAX);
+        let pause =
+            ExponentialBackoff::new(Duration::from_secs(1), PAUSE_MAX).delay_after(excess + 1);
         (self.last_at + pause).saturating_duration_since(now)
     }
 }

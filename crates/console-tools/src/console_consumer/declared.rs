@@ -235,7 +235,7 @@ impl Declared {
     pub(super) fn read(options: &Options<'_>) -> Result<Self, Stop> {
         check(options)?;
         let (file, single) = property_options(options, OLD_FILE)?;
-        let group = group(options, (file, single), OLD_FILE)?;
+        let group = group(options, file, single, OLD_FILE)?;
         if group.is_some() && options.has("partition") {
             return Err(options.usage("Options group and partition cannot be specified together."));
         }
@@ -318,7 +318,8 @@ fn deprecated(options: &Options<'_>, old: &str, new: &str) -> Result<(), Stop> {
 /// Returns the group ID. It may be specified in several places, but the values must agree.
 pub(super) fn group(
     options: &Options<'_>,
-    (file, single): (&str, &str),
+    file: &str,
+    single: &str,
     old_file: &str,
 ) -> Result<Option<String>, Stop> {
     let mut groups: Vec<String> = Vec::new();

@@ -88,7 +88,7 @@ fn check(options: &Options<'_>) -> Result<AcknowledgeType, Stop> {
 
 fn properties(options: &Options<'_>) -> Result<Properties, Stop> {
     let (file, single) = declared::property_options(options, OLD_FILE)?;
-    let group = declared::group(options, (file, single), OLD_FILE)?;
+    let group = declared::group(options, file, single, OLD_FILE)?;
     let mut properties = key_values::collect(options, file, single)?;
     for (key, value) in [
         ("bootstrap.servers", options.text("bootstrap-server")?.unwrap_or_default()),

@@ -234,7 +234,7 @@ const OPTIONAL_FEATURES: [(&str, i16); 2] = [(SHARE_VERSION, 76), (STREAMS_VERSI
 
 /// Returns true if `--release-version` changes a feature. An unimplemented feature is changed only
 /// if it was enabled explicitly.
-fn is_moved(operation: &str, is_served: bool, (current, target): (i16, i16)) -> bool {
+fn is_moved(operation: &str, is_served: bool, current: i16, target: i16) -> bool {
     is_served
         || match operation {
             "upgrade" => current > 0,
@@ -265,7 +265,7 @@ async fn retain_moved(
             };
             !answers.is_empty() && answers.iter().all(serves)
         });
-        if is_moved(operation, is_served, (current, target)) {
+        if is_moved(operation, is_served, current, target) {
             levels.push((feature, target));
         } else if current != target {
             output::line(format!(
@@ -333,7 +333,7 @@ mod tests {
 
     #[test]
     fn releases_move_unserved_features_only_where_they_are_in_use() {
-        for (operation, is_served, levels, expected) in [
+        for (operation, is_served, (current, target), expected) in [
             ("upgrade", true, (0, 1), true),
             ("upgrade", false, (0, 2), false),
             ("upgrade", false, (1, 2), true),
@@ -341,7 +341,11 @@ mod tests {
             ("downgrade", false, (1, 0), true),
             ("downgrade", true, (1, 0), true),
         ] {
-            assert_eq!(is_moved(operation, is_served, levels), expected, "{operation} {levels:?}");
+            assert_eq!(
+                is_moved(operation, is_served, current, target),
+                expected,
+                "{operation} from {current} to {target}"
+            );
         }
     }
 

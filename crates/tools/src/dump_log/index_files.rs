@@ -203,7 +203,7 @@ pub(super) fn dump_times(
             return Ok(());
         }
         batches.seek(u64::try_from(index.lookup(offset)).unwrap_or(u64::MAX));
-        compare(&mut batches, (timestamp, offset, previous), path, findings)?;
+        compare(&mut batches, timestamp, offset, previous, path, findings)?;
         if !settings.only_verify {
             writeln!(out, "timestamp: {timestamp} offset: {offset}")?;
         }
@@ -216,7 +216,9 @@ pub(super) fn dump_times(
 /// preceding entry.
 fn compare(
     batches: &mut Batches,
-    (timestamp, offset, previous): (i64, i64, i64),
+    timestamp: i64,
+    offset: i64,
+    previous: i64,
     path: &Path,
     findings: &mut Findings,
 ) -> Result<()> {

@@ -152,7 +152,7 @@ async fn seek(
     if let Some(path) = text(options, "from-file")? {
         let missing = format!("Unable to read file {path}");
         let file = files::text(path)
-            .map_err(|error| not_reset(unreadable(&error, ("java.io.IOException", &missing))))?;
+            .map_err(|error| not_reset(unreadable(&error, "java.io.IOException", &missing)))?;
         let wanted = offset_file::read(&file).map_err(|mistake| match mistake {
             Mistake::Format(wrong) => not_reset(Trouble::new("java.text.ParseException", wrong)),
             Mistake::Number(wrong) => Trouble::new("java.lang.NumberFormatException", wrong),

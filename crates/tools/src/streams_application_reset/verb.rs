@@ -70,14 +70,14 @@ fn properties(options: &Options<'_>) -> Result<connect::Properties, Trouble> {
         None => options::text(options, "command-config")?,
     };
     let Some(path) = path else { return Ok(connect::Properties::new()) };
-    let missing = ("java.nio.file.NoSuchFileException", path);
-    let entries = files::properties(path).map_err(|error| unreadable(&error, missing))?;
+    let entries = files::properties(path)
+        .map_err(|error| unreadable(&error, "java.nio.file.NoSuchFileException", path))?;
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())
 }
 
 /// Reports an unusable input file. `class` and `message` describe the exception that the Apache
 /// tool throws for a missing file.
-pub(super) fn unreadable(error: &FileError, (class, message): (&str, &str)) -> Trouble {
+pub(super) fn unreadable(error: &FileError, class: &str, message: &str) -> Trouble {
     match error {
         FileError::Unreadable { .. } if Mode::current() == Mode::Apache => {
             Trouble::new(class, message)

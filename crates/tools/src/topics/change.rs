@@ -21,7 +21,7 @@ pub(super) async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), F
         name: name.to_owned(),
         partitions: options.number("partitions")?,
         replication_factor: None,
-        assignments: assignment(options)?.into_iter().enumerate().map(numbered).collect(),
+        assignments: (0..).zip(assignment(options)?).collect(),
         configs: configs(options)?,
     };
     let replication_factor: Option<i32> = options.number("replication-factor")?;
@@ -104,10 +104,6 @@ pub(super) async fn delete(admin: &Admin, options: &Options<'_>) -> Result<(), F
 
 fn first_refusal<K>(results: ottla_client::PerItem<K, ()>) -> Result<(), Failure> {
     results.into_iter().try_for_each(|(_, outcome)| outcome.map_err(Failure::from))
-}
-
-fn numbered((index, brokers): (usize, Vec<i32>)) -> (i32, Vec<i32>) {
-    (i32::try_from(index).unwrap_or(i32::MAX), brokers)
 }
 
 /// Parses `--replica-assignment` into a list of brokers for each partition.

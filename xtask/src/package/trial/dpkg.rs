@@ -19,8 +19,8 @@ const UNIT: &str = "usr/lib/systemd/system/ottla.service";
 pub fn test_package(mut machine: Machine, debian: &Path) -> Result<()> {
     let dpkg_output = install(&mut machine, debian)?;
     ensure!(
-        dpkg_output.contains("start the node by hand"),
-        "no word on how to start it:\n{dpkg_output}"
+        dpkg_output.contains("start the node manually"),
+        "the installation did not explain how to start the node:\n{dpkg_output}"
     );
     let files = [
         "doc/ottla/README.md",
@@ -41,7 +41,7 @@ pub fn test_unit(root: &Path) -> Result<()> {
     let program = format!("ExecStart={}/usr/bin/ottla", root.display());
     let path = root.join("ottla.service");
     fs::write(&path, unit.replace("ExecStart=/usr/bin/ottla", &program))?;
-    let mut verify = Command::new("systemd-analyze");
+    let mut verify = Command::new("cannot run systemd-analyze");
     verify.args(["--man=no", "verify"]).arg(path);
     let done = verify.output().context("systemd-analyze")?;
     let complaints = String::from_utf8_lossy(&done.stderr).into_owned();
@@ -66,7 +66,7 @@ pub fn test_upgrade(mut machine: Machine, earlier: &Path, debian: &Path) -> Resu
     ))?;
 
     install(&mut machine, debian)?;
-    ensure!(fs::read_to_string(&path)? == changed, "the upgrade has changed {SETTINGS}");
+    ensure!(fs::read_to_string(&path)? == changed, "the upgrade changed {SETTINGS}");
     machine.run(&format!("seq 501 1000 | kafka-console-producer {at}"))?;
     machine.stop()?;
     // The upgrade keeps an edited configuration file, so the operator has to enable the console
@@ -79,11 +79,14 @@ pub fn test_upgrade(mut machine: Machine, earlier: &Path, debian: &Path) -> Resu
         let count = wanted.len();
         let read = machine
             .run(&format!("kafka-console-consumer {at} {options} --max-messages {count}"))?;
-        ensure!(read == wanted.join("\n"), "{options} does not read {first} to 1000");
+        ensure!(
+            read == wanted.join("\n"),
+            "the consumer with {options} did not read records {first} to 1000"
+        );
     }
     let settings = machine.run(&format!("kafka-configs {at} --describe --all"))?;
     for setting in ["retention.ms=987654321", "max.message.bytes=7654321"] {
-        ensure!(settings.contains(setting), "{setting} is lost:\n{settings}");
+        ensure!(settings.contains(setting), "{setting} was lost in the upgrade:\n{settings}");
     }
     machine.follow_readme()?;
     machine.console_shows("orders")
@@ -109,12 +112,15 @@ fn install(machine: &mut Machine, debian: &Path) -> Result<String> {
 /// Runs the unit's `ExecStart` command as the user that the package created.
 fn start_service(machine: &mut Machine) -> Result<()> {
     let users = fs::read_to_string(machine.inside("/etc/passwd"))?;
-    let user = users.lines().find(|line| line.starts_with("ottla:")).context("no user ottla")?;
+    let user = users
+        .lines()
+        .find(|line| line.starts_with("ottla:"))
+        .context("the user ottla was not created")?;
     let ids: Vec<u32> = user.split(':').skip(2).take(2).filter_map(|id| id.parse().ok()).collect();
-    let [user, group] = ids[..] else { bail!("no ids in {user}") };
+    let [user, group] = ids[..] else { bail!("no user and group ID in {user}") };
     let unit = fs::read_to_string(machine.root.join(UNIT))?;
     let value =
         |key: &'static str| unit.lines().find_map(|line| line.strip_prefix(key)).context(key);
     let home = machine.inside(value("WorkingDirectory=")?);
-    machine.start_as((user, group), &home, value("ExecStart=")?.split_whitespace())
+    machine.start_as(user, group, &home, value("ExecStart=")?.split_whitespace())
 }

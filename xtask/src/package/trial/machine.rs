@@ -71,25 +71,26 @@ impl Machine {
     /// into the scratch root.
     pub fn start_as<'w>(
         &mut self,
-        (user, group): (u32, u32),
+        user: u32,
+        group: u32,
         home: &Path,
         words: impl Iterator<Item = &'w str>,
     ) -> Result<()> {
         let mut words =
             words.map(|word| if word.starts_with('/') { self.inside(word) } else { word.into() });
-        let mut command = Command::new(words.next().context("an empty command")?);
+        let mut command = Command::new(words.next().context("the command is empty")?);
         command.args(words).current_dir(home).uid(user).gid(group);
         self.start(&mut command)
     }
 
     /// Stops the node as a service manager does.
     pub fn stop(&mut self) -> Result<()> {
-        let mut node = self.node.take().context("no node runs")?;
+        let mut node = self.node.take().context("the node is not running")?;
         kill_process(Pid::from_child(&node.child), Signal::TERM)?;
         let status = wait_until("the node to exit", || Ok(node.child.try_wait()?))?;
         ensure!(
             status.success(),
-            "the node ended with {status}:\n{}",
+            "the node exited with {status}:\n{}",
             last_lines(&node.output, 20)
         );
         Ok(())
@@ -115,13 +116,13 @@ impl Machine {
         let mut blocks = self.readme.split("```").skip(1).step_by(2);
         let block = blocks.find(|block| block.contains("greetings"));
         let mut lines: Vec<String> = block
-            .context("the README has no commands for greetings")?
+            .context("the README has no commands for the greetings topic")?
             .lines()
             .skip(1)
             .filter(|line| line.contains("greetings"))
             .map(|line| self.typed(line))
             .collect();
-        let last = format!("exec {}", lines.pop().context("no commands")?);
+        let last = format!("exec {}", lines.pop().context("the README's code block is empty")?);
         self.run(&lines.join("\n"))?;
         let mut reader = self.command("sh");
         reader.args(["-c", &self.adapt(&last)]);
@@ -162,7 +163,7 @@ impl Process {
         let seen = wait_until(text, || {
             let has_ended = self.child.try_wait()?.is_some();
             let is_there = fs::read_to_string(&self.output)?.contains(text);
-            ensure!(is_there || !has_ended, "the process has ended");
+            ensure!(is_there || !has_ended, "the process exited");
             Ok(is_there.then_some(()))
         });
         seen.with_context(|| last_lines(&self.output, 20))

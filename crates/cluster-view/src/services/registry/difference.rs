@@ -85,7 +85,8 @@ fn backtrack<'a>(
     for before in reached.iter().rev() {
         let (after_edit, is_removal) = last_edit(before, removals);
         lines.extend(old[after_edit..in_old].iter().rev().copied().map(Line::Same));
-        (in_old, in_new) = (after_edit, in_new - (in_old - after_edit));
+        in_new -= in_old - after_edit;
+        in_old = after_edit;
         if is_removal {
             in_old -= 1;
             removals -= 1;
@@ -127,7 +128,9 @@ mod tests {
             (0..bits.ilog2()).map(|bit| if bits >> bit & 1 == 0 { "a" } else { "b" }).collect()
         };
         for (old, new) in (1..64).flat_map(|old| (1..64).map(move |new| (old, new))) {
-            let (old, new, mut sides) = (text(old), text(new), [Vec::new(), Vec::new()]);
+            let old = text(old);
+            let new = text(new);
+            let mut sides = [Vec::new(), Vec::new()];
             for line in shortest(&old, &new).unwrap() {
                 match line {
                     Same(line) => sides.iter_mut().for_each(|side| side.push(line)),

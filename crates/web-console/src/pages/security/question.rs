@@ -77,10 +77,12 @@ fn answer(question: &Question, decision: &Decision, set: Option<&[String]>) -> M
     let is_uncertain = decision.is_unguarded && may_be_set(ALLOW_WITHOUT_ACL);
     let Question { principal, resource, name, .. } = question;
     let deed = format!("{} on {} {name}", title(question.operation), resource.title());
-    let (class, word, verb) = match decision.is_allowed {
-        true => ("good", "Yes", "may"),
-        false if is_uncertain => ("warn", "Perhaps", "has no ACL to"),
-        false => ("bad", "No", "may not"),
+    let (class, word, verb) = if decision.is_allowed {
+        ("good", "Yes", "may")
+    } else if is_uncertain {
+        ("warn", "Perhaps", "has no ACL to")
+    } else {
+        ("bad", "No", "may not")
     };
     let hidden = if set.is_some() {
         "which is set, but brokers do not reveal its value"
