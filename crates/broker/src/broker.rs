@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
 use ottla_coordinator_runtime::metrics::Families;
@@ -14,6 +13,7 @@ use ottla_coordinator_runtime::{
     GatheredRequests, GroupCoordinators, GroupsSnapshot, ShareCoordinators, TransactionCoordinators,
 };
 use ottla_group_coordinator::{DeletedTopic, TopicChanges};
+use ottla_ids::NodeId;
 use ottla_metadata::config::{BrokerValues, idle_values};
 use ottla_metadata::version::TRANSACTION_VERSION;
 use ottla_metadata::{
@@ -21,6 +21,7 @@ use ottla_metadata::{
 };
 use ottla_replicas::fetch_session::FetchSessions;
 use ottla_replicas::{Cleaner, Copiers, LoadError, Partition, ReplicaManager};
+use ottla_time::MonotonicTime;
 use ottla_world::{Clock, Random};
 use parking_lot::Mutex;
 
@@ -44,7 +45,7 @@ use crate::streams_topics::StreamsTopics;
 
 /// The inputs for creating a [`Broker`].
 pub struct BrokerParts {
-    pub node_id: i32,
+    pub node_id: NodeId,
     pub cluster_id: String,
     /// Whether the node is part of a multi-node cluster. If so, an internal topic is not created
     /// until there are enough brokers for its replication factor.
@@ -67,7 +68,7 @@ pub struct CoordinatorSnapshots {
 
 /// One broker.
 pub struct Broker {
-    pub(crate) node_id: i32,
+    pub(crate) node_id: NodeId,
     pub(crate) cluster_id: String,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) random: Arc<dyn Random>,
@@ -129,7 +130,7 @@ impl Broker {
         let quotas = Quotas::new(&parts.settings.values);
         let client_metrics = ClientMetrics::new(&parts.settings.values);
         let activity = Arc::new(Activity::new(Arc::clone(&parts.clock)));
-        let history = Mutex::new(History::new(parts.clock.monotonic()));
+        let history = Mutex::new(History::new(parts.clock.monotonic_time()));
         let permissions =
             Permissions::new(parts.settings.values.file()).noting(Arc::clone(&activity));
         let fetch_sessions = Arc::new(FetchSessions::new(parts.settings.fetch_sessions_max));
@@ -272,7 +273,7 @@ impl Broker {
     pub fn load_logs(self: &Arc<Self>, image: &Arc<MetadataImage>) -> Result<(), LoadError> {
         let broker = Arc::clone(self);
         self.replicas.start_loading(image, move |opened| {
-            if COORDINATED.contains(&opened.topic.as_str()) {
+            if COORDINATED.contains(&&*opened.topic) {
                 broker.coordinate(&opened.topic);
             }
         })
@@ -282,7 +283,7 @@ impl Broker {
     pub fn create_missing_logs(&self, now_ms: i64) {
         let created = self.replicas.create_missing(now_ms);
         for topic in COORDINATED {
-            if created.iter().any(|name| name.topic == topic) {
+            if created.iter().any(|name| &*name.topic == topic) {
                 self.coordinate(topic);
             }
         }
@@ -360,8 +361,8 @@ impl Broker {
 
     /// Returns the monotonic time used to measure request phases.
     #[must_use]
-    pub fn monotonic(&self) -> Duration {
-        self.clock.monotonic()
+    pub fn monotonic(&self) -> MonotonicTime {
+        self.clock.monotonic_time()
     }
 
     /// Returns the number of denied client actions, or `None` if there is no authorizer.

@@ -9,6 +9,7 @@ use ottla_coordinator_runtime::{
     TransactionCoordinators, TransactionParts,
 };
 use ottla_group_coordinator::Config;
+use ottla_ids::NodeId;
 use ottla_metadata::config::broker::authorizer::{AUTHORIZER, STANDARD_AUTHORIZER};
 use ottla_metadata::config::{BrokerValues, Values};
 use ottla_metadata::{MetadataDelta, MetadataImage};
@@ -70,7 +71,7 @@ impl Hosts for Broker {
         let runtime = tokio::runtime::Handle::current();
         let committed = Arc::new(image.clone());
         let file = Arc::new(properties(image));
-        let values = BrokerValues::new(Arc::clone(&file), BROKER, image);
+        let values = BrokerValues::new(Arc::clone(&file), NodeId(BROKER), image);
         let terms = CoordinatorLogConfig {
             commit_timeout: Some(std::time::Duration::from_millis(20)),
             ..CoordinatorLogConfig::of_groups(&values)
@@ -96,7 +97,7 @@ impl Hosts for Broker {
             markers: Arc::new(markers),
         });
         Broker::new(BrokerParts {
-            node_id: BROKER,
+            node_id: NodeId(BROKER),
             cluster_id: "cluster".to_owned(),
             in_cluster: false,
             settings: Settings::new(values),

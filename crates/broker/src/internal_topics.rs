@@ -65,7 +65,7 @@ impl TopicCreator {
 
     /// Creates a topic with these settings, and the broker's defaults for the rest.
     pub(crate) async fn create_with(&self, name: &str, configs: &[(&str, &str)]) {
-        self.create_as(vec![topic(name, (-1, -1), configs)], Requester::BROKER).await;
+        self.create_as(vec![topic(name, -1, -1, configs)], Requester::BROKER).await;
     }
 
     async fn create_as(&self, topics: Vec<CreatableTopic>, requester: Requester<'_>) {
@@ -103,9 +103,8 @@ fn wanted(
 ) -> CreatableTopic {
     let most = i16::try_from(most_replicas).unwrap_or(i16::MAX).max(1);
     let replicas = |given: Option<i16>| given.unwrap_or(INTERNAL_REPLICAS.min(most));
-    let topic = |partitions, replicas, configs: &[(&str, &str)]| {
-        topic(name, (partitions, replicas), configs)
-    };
+    let topic =
+        |partitions, replicas, configs: &[(&str, &str)]| topic(name, partitions, replicas, configs);
     if let (METADATA_TOPIC, Some(shape)) = (name, remote_metadata) {
         let replicas = replicas(shape.replication);
         let min_isr = shape.min_isr.unwrap_or(MIN_ISR.min(i32::from(replicas)));
@@ -168,11 +167,7 @@ fn wanted(
     }
 }
 
-fn topic(
-    name: &str,
-    (partitions, replicas): (i32, i16),
-    configs: &[(&str, &str)],
-) -> CreatableTopic {
+fn topic(name: &str, partitions: i32, replicas: i16, configs: &[(&str, &str)]) -> CreatableTopic {
     CreatableTopic {
         name: name.to_owned(),
         num_partitions: partitions,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_coordinator_runtime::{GatheredRequest, GatheredRequests};
+use ottla_ids::NodeId;
 use ottla_log::{AppendOrigin, Verification};
 use ottla_replicas::{Append, ReplicaManager};
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -28,7 +29,7 @@ pub(crate) struct OutgoingBatch {
 
 /// Produces records on the broker's own behalf.
 pub(crate) struct Producer {
-    node_id: i32,
+    node_id: NodeId,
     replicas: Arc<ReplicaManager>,
     /// Name of the connections to other brokers.
     connection: &'static str,
@@ -36,7 +37,7 @@ pub(crate) struct Producer {
 }
 
 impl Producer {
-    pub fn new(node_id: i32, replicas: &Arc<ReplicaManager>, connection: &'static str) -> Self {
+    pub fn new(node_id: NodeId, replicas: &Arc<ReplicaManager>, connection: &'static str) -> Self {
         let others = GatheredRequests::new(Arc::clone(replicas));
         Self { node_id, replicas: Arc::clone(replicas), connection, others }
     }
@@ -44,12 +45,12 @@ impl Producer {
     /// Sends a batch and waits until all in-sync replicas have it.
     pub async fn send(
         &self,
-        leader: i32,
+        leader: NodeId,
         parcel: OutgoingBatch,
         now_ms: i64,
     ) -> Result<(), ErrorCode> {
         let code = match leader {
-            ..0 => ErrorCode::LeaderNotAvailable,
+            _ if !leader.is_valid() => ErrorCode::LeaderNotAvailable,
             _ if leader == self.node_id => {
                 let partition = self
                     .replicas

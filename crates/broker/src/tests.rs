@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use ottla_group_coordinator::{Body, Caller, Request};
+use ottla_ids::BrokerEpoch;
 use ottla_wire::ErrorCode;
 
 use crate::fixture::{Fixture, START_MS, context};
@@ -19,7 +20,7 @@ async fn requests_take_little_memory_of_a_connection() {
 async fn coordinators_start_once_their_log_is_open() {
     let mut fixture = Fixture::new();
     fixture.create(OFFSETS_TOPIC, 1, &[]);
-    fixture.partitions().shutdown(1, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
     let Fixture { disk, clock, image, broker } = fixture;
     drop(broker);
     let fixture = Fixture::loading_on(disk, clock, image.as_ref().clone());

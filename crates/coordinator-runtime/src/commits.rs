@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::LeaderEpoch;
 use ottla_replicas::{Partition, Registration, Until, Waiter};
+use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 
 /// Watches the high watermark of a shard's partition.
@@ -11,13 +13,13 @@ pub(super) struct Commits {
     partition: Arc<Partition>,
     /// After a leader change, the high watermark no longer proves that this shard's writes are
     /// committed.
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     waiter: Waiter,
     /// Set while the log has uncommitted records.
     joined: Option<Registration>,
     timeout: Option<Duration>,
     /// Log end offset, and the time by which it should be committed.
-    due: Option<(i64, Duration)>,
+    due: Option<(i64, MonotonicTime)>,
 }
 
 /// Progress of the writes.
@@ -32,7 +34,7 @@ pub(super) struct Progress {
 impl Commits {
     pub(super) fn new(
         partition: Arc<Partition>,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         timeout: Option<Duration>,
     ) -> Self {
         Self {
@@ -51,7 +53,7 @@ impl Commits {
     /// # Errors
     /// Fails if the log is closed or has failed, or if leadership has moved. Nothing more will be
     /// committed.
-    pub(super) fn check(&mut self, now: Duration) -> Result<Progress, ErrorCode> {
+    pub(super) fn check(&mut self, now: MonotonicTime) -> Result<Progress, ErrorCode> {
         let mut offsets = self.partition.offsets_led_since(self.leader_epoch)?;
         if offsets.high_watermark < offsets.log_end && self.joined.is_none() {
             let until = Until::Committed(offsets.high_watermark + 1);
@@ -84,7 +86,7 @@ impl Commits {
     }
 
     /// Returns when the oldest uncommitted records time out.
-    pub(super) fn due(&self) -> Option<Duration> {
+    pub(super) fn due(&self) -> Option<MonotonicTime> {
         self.due.map(|(_, at)| at)
     }
 }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use ottla_supervision::{Job, JobKind, JobMonitor};
+use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
 
@@ -35,7 +36,7 @@ pub(crate) struct ShardFailures {
     load: Job,
     write: Job,
     /// Monotonic time at which the last write failure is cleared.
-    recovers_at: Mutex<Option<Duration>>,
+    recovers_at: Mutex<Option<MonotonicTime>>,
 }
 
 impl ShardFailures {
@@ -52,17 +53,17 @@ impl ShardFailures {
         self.load.report(&self.subject, outcome);
     }
 
-    pub fn write_failed(&self, code: ErrorCode, now: Duration) {
+    pub fn write_failed(&self, code: ErrorCode, now: MonotonicTime) {
         self.write.failed(&self.subject, format_args!("{}: {}", code.name(), code.message()));
         *self.recovers_at.lock() = Some(now + RECOVERY);
     }
 
     /// Returns when [`ShardFailures::check_recovery`] should next be called.
-    pub fn due(&self) -> Option<Duration> {
+    pub fn due(&self) -> Option<MonotonicTime> {
         *self.recovers_at.lock()
     }
 
-    pub fn check_recovery(&self, now: Duration) {
+    pub fn check_recovery(&self, now: MonotonicTime) {
         if self.recovers_at.lock().take_if(|at| *at <= now).is_some() {
             self.write.succeeded(&self.subject);
         }

@@ -10,6 +10,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_replicas::ReplicaManager;
 use ottla_wire::api::Request;
 use parking_lot::Mutex;
@@ -43,7 +44,7 @@ pub trait GatheredRequest: 'static {
 type ResponseOf<R> = <<R as GatheredRequest>::Request as Request>::Response;
 
 /// The target broker's ID and the name of the shared connection to use.
-pub type Destination = (i32, &'static str);
+pub type Destination = (NodeId, &'static str);
 
 /// Sends batched requests of one type. Callers wait for their results, which bounds the queue.
 pub struct GatheredRequests<R: GatheredRequest> {
@@ -102,8 +103,9 @@ impl<R: GatheredRequest> GatheredRequests<R> {
 
     /// Sends requests one at a time until the queue is empty.
     async fn send_all(self: Arc<Self>, destination: Destination) {
+        let (broker, purpose) = destination;
         while let Some((request, parts)) = self.next(destination) {
-            let Some(response) = self.call(destination, &request).await else {
+            let Some(response) = self.call(broker, purpose, &request).await else {
                 // Dropping the parts closes their channels. Fail the queued parts too, so that a
                 // hung broker does not cost a caller more than one timeout.
                 self.waiting.lock().entry(destination).and_modify(Vec::clear);
@@ -140,7 +142,8 @@ impl<R: GatheredRequest> GatheredRequests<R> {
 
     async fn call(
         &self,
-        (broker, purpose): Destination,
+        broker: NodeId,
+        purpose: &'static str,
         request: &R::Request,
     ) -> Option<ResponseOf<R>> {
         let api = R::Request::API_KEY.name();
@@ -148,7 +151,7 @@ impl<R: GatheredRequest> GatheredRequests<R> {
             match self.partitions.broker_connections()?.shared_for(broker, purpose).await {
                 Ok(connection) => connection,
                 Err(error) => {
-                    tracing::debug!(broker, api, %error, "cannot reach another broker");
+                    tracing::debug!(broker = broker.0, api, %error, "cannot reach another broker");
                     return None;
                 }
             };
@@ -158,7 +161,7 @@ impl<R: GatheredRequest> GatheredRequests<R> {
         };
         answer
             .map_err(
-                |error| tracing::debug!(broker, api, %error, "another broker is not responding"),
+                |error| tracing::debug!(broker = broker.0, api, %error, "another broker is not responding"),
             )
             .ok()
     }
@@ -202,9 +205,9 @@ mod tests {
         let fixture = Fixture::new();
         let requests = GatheredRequests::<Transactions>::new(Arc::clone(fixture.partitions()));
         // The sender task has not run yet.
-        let mut answers = requests.send((2, "test"), vec!["a", "b"]);
-        answers.extend(requests.send((2, "test"), vec!["a", "c", "d"]));
-        answers.extend(requests.send((3, "test"), vec!["e"]));
+        let mut answers = requests.send((NodeId(2), "test"), vec!["a", "b"]);
+        answers.extend(requests.send((NodeId(2), "test"), vec!["a", "c", "d"]));
+        answers.extend(requests.send((NodeId(3), "test"), vec!["e"]));
         answers.pop();
         drop(answers.remove(4));
         let next = |broker| {
@@ -212,9 +215,9 @@ mod tests {
             assert_eq!(request.transactions.len(), parts.len());
             Some(parts.iter().map(|waiting| waiting.part).collect::<Vec<_>>())
         };
-        assert_eq!(next(2), Some(vec!["a", "b", "c"]), "nobody waits for d");
-        assert_eq!(next(2), Some(vec!["a"]), "one transaction is in a request once");
-        assert_eq!((next(2), next(3)), (None, None));
+        assert_eq!(next(NodeId(2)), Some(vec!["a", "b", "c"]), "nobody waits for d");
+        assert_eq!(next(NodeId(2)), Some(vec!["a"]), "one transaction is in a request once");
+        assert_eq!((next(NodeId(2)), next(NodeId(3))), (None, None));
         assert!(requests.waiting.lock().is_empty(), "idle brokers are forgotten");
     }
 
@@ -222,7 +225,7 @@ mod tests {
     async fn broker_out_of_reach_leaves_no_caller_waiting() {
         let fixture = Fixture::new();
         let requests = GatheredRequests::<Transactions>::new(Arc::clone(fixture.partitions()));
-        for answer in requests.send((2, "test"), vec!["a", "a", "b"]) {
+        for answer in requests.send((NodeId(2), "test"), vec!["a", "a", "b"]) {
             assert!(answer.await.is_err());
         }
     }

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::join_all;
+use ottla_ids::LeaderEpoch;
 use ottla_log::Verification;
 use ottla_replicas::Partition;
 use ottla_supervision::JobMonitor;
+use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 use ottla_world::Clock;
 use parking_lot::Mutex;
@@ -42,7 +43,7 @@ pub struct ShardContext<S: CoordinatorShard> {
     pub(crate) shard: Arc<S>,
     pub(crate) partition: Arc<Partition>,
     /// Leader epoch in which the shard was started.
-    pub(crate) leader_epoch: i32,
+    pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) parts: RuntimeParts,
     /// The shard's own queue, for its background tasks. It is weak so that the queue closes when
     /// the runtime drops its handle.
@@ -77,7 +78,7 @@ struct Tasks<S: CoordinatorShard> {
 
 struct Task<S: CoordinatorShard> {
     partition: Arc<Partition>,
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     queue: Queue<S>,
 }
 
@@ -247,7 +248,7 @@ pub(super) enum Command<S: CoordinatorShard> {
 pub(super) struct QueuedRequest<S: CoordinatorShard> {
     pub request: RequestOf<S>,
     /// Monotonic time of arrival.
-    pub queued_at: Duration,
+    pub queued_at: MonotonicTime,
     /// Evidence for the log that the partition has been added to the transaction.
     pub verification: Verification,
     pub answer: oneshot::Sender<Result<ResponseOf<S>, ErrorCode>>,

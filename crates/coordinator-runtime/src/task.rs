@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ottla_log::Verification;
 use ottla_state_machine::{Answer, Millis, NotTaken, Runner, Token};
+use ottla_time::{MonotonicMillis, MonotonicTime};
 use ottla_wire::ErrorCode;
 use ottla_world::SteadyClock;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -82,7 +83,7 @@ struct Serving<'a, S: CoordinatorShard> {
     /// Monotonic time for deadlines, so that a wall clock jump does not expire sessions.
     clock: SteadyClock,
     /// Requests awaiting a response, each with the time at which it was processed.
-    waiting: HashMap<Token, (ResponseSender<S>, Duration)>,
+    waiting: HashMap<Token, (ResponseSender<S>, MonotonicTime)>,
     next_token: u64,
     writes: Writes<S>,
     commits: Commits,
@@ -129,7 +130,9 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
             let queued_commands = commands.len() + requests.len();
             if let Err(code) = outcome.and_then(|()| self.settle(queued_commands)) {
                 if self.context.may_write() {
-                    self.context.failures.write_failed(code, self.context.parts.clock.monotonic());
+                    self.context
+                        .failures
+                        .write_failed(code, self.context.parts.clock.monotonic_time());
                 }
                 self.refuse_waiting(code);
                 self.context.shard.retire(self.runner.machine());
@@ -162,12 +165,12 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         let Self { context, runner, clock, writes, commits, timer, .. } = self;
         let until_due = async {
             let expiry = runner.next_deadline().map(|at| {
-                let millis = at.saturating_sub(clock.now_ms());
+                let millis = at.millis_since(clock.now());
                 Duration::from_millis(u64::try_from(millis).unwrap_or(0))
             });
-            let now = context.parts.clock.monotonic();
+            let now = context.parts.clock.monotonic_time();
             let dues = [commits.due(), writes.due(), context.failures.due()].into_iter().flatten();
-            match dues.map(|at| at.saturating_sub(now)).chain(expiry).min() {
+            match dues.map(|at| at.duration_since(now)).chain(expiry).min() {
                 Some(pause) => timer.wait_at_most(pause).await,
                 None => std::future::pending().await,
             }
@@ -242,17 +245,17 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
 
     /// Returns the monotonic time and the wall-clock time in milliseconds, and passes their
     /// difference to the state machine.
-    fn read_clocks(&mut self) -> (Millis, Millis) {
-        let now = self.clock.now_ms();
+    fn read_clocks(&mut self) -> (MonotonicMillis, Millis) {
+        let now = self.clock.now();
         let wall_ms = self.context.parts.clock.now_ms();
-        self.runner.set_wall_clock_lead(wall_ms.saturating_sub(now));
+        self.runner.set_wall_clock_lead(wall_ms.saturating_sub(now.0));
         (now, wall_ms)
     }
 
     /// Appends writes whose linger has elapsed, and sends responses whose records are committed.
     /// `queued_commands` is the number of queued commands.
     fn settle(&mut self, queued_commands: usize) -> Result<(), ErrorCode> {
-        let now = self.context.parts.clock.monotonic();
+        let now = self.context.parts.clock.monotonic_time();
         self.context.failures.check_recovery(now);
         if self.writes.is_due(queued_commands, now) {
             let appended = self.writes.flush().inspect_err(|code| {

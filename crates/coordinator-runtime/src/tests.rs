@@ -7,10 +7,12 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{Isolation, ReadOptions, Verification};
 use ottla_metadata::config::BrokerValues;
 use ottla_replicas::fixture::{BROKER, Fixture, START_MS, follow, records_per_batch};
-use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
+use ottla_state_machine::{Decision, Machine, Offset, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::codec::EncodeError;
 use ottla_wire::records::{BatchHeader, Batches, Compression, CompressionType, Record};
@@ -47,7 +49,7 @@ impl Machine for Words {
     type Record = (Bytes, bool);
     type Touch = ();
 
-    fn decide(&self, token: Token, request: Ask, _now: Millis) -> Decision<Self> {
+    fn decide(&self, token: Token, request: Ask, _now: MonotonicMillis) -> Decision<Self> {
         match request {
             Ask::Say(words) => {
                 let mut decision = Decision::answer(token, self.count);
@@ -64,11 +66,11 @@ impl Machine for Words {
         }
     }
 
-    fn expire(&self, _now: Millis) -> Decision<Self> {
+    fn expire(&self, _now: MonotonicMillis) -> Decision<Self> {
         Decision { touches: vec![()], ..Decision::nothing() }
     }
 
-    fn next_deadline(&self) -> Option<Millis> {
+    fn next_deadline(&self) -> Option<MonotonicMillis> {
         None
     }
 
@@ -242,8 +244,11 @@ async fn inspected_count(shards: &CoordinatorRuntime<WordShard>) -> i64 {
 async fn batches_respect_the_size_limit_and_never_split_decisions() {
     let fixture = fixture();
     let partition = fixture.partition(OFFSETS_TOPIC, 0);
-    let mut writes =
-        Writes::<WordShard>::new(Arc::clone(&partition), 0, log_config(Linger::Adaptive));
+    let mut writes = Writes::<WordShard>::new(
+        Arc::clone(&partition),
+        LeaderEpoch(0),
+        log_config(Linger::Adaptive),
+    );
     let said = |words: usize| vec![(Bytes::from_static(b"word"), true); words];
     for words in [3, 3, 3, 3, 1] {
         writes.add(&said(words), START_MS).expect("small");
@@ -266,7 +271,8 @@ async fn records_are_compressed_as_configured() {
             compression: Compression::of(codec),
             ..log_config(Linger::Adaptive)
         };
-        let mut writes = Writes::<WordShard>::new(Arc::clone(&partition), 0, log_config);
+        let mut writes =
+            Writes::<WordShard>::new(Arc::clone(&partition), LeaderEpoch(0), log_config);
         writes.add(&vec![(Bytes::from_static(b"word"), true); 9], START_MS).expect("small");
         let end = writes.flush().expect("written");
         let options = ReadOptions {
@@ -317,8 +323,11 @@ async fn reloaded_shard_does_not_reveal_uncommitted_records() {
     let mut fixture = Fixture::new();
     fixture.create_replicated(OFFSETS_TOPIC, 1, &[], &[BROKER, 2], &[BROKER, 2]);
     let partition = fixture.partition(OFFSETS_TOPIC, 0);
-    let mut writes =
-        Writes::<WordShard>::new(Arc::clone(&partition), 0, log_config(Linger::Adaptive));
+    let mut writes = Writes::<WordShard>::new(
+        Arc::clone(&partition),
+        LeaderEpoch(0),
+        log_config(Linger::Adaptive),
+    );
     writes.add(&[(Bytes::from_static(b"a"), true)], START_MS).expect("small");
     assert_eq!(writes.flush(), Ok(1));
     let shards = shards(&fixture, Linger::Adaptive);
@@ -400,7 +409,7 @@ fn linger_is_read_from_the_configuration() {
         let key = "group.coordinator.append.linger.ms".to_owned();
         let file = given.map(|value| (key, value.to_owned())).into_iter().collect();
         let image = ottla_metadata::MetadataImage::empty();
-        let values = BrokerValues::new(Arc::new(file), 1, &image);
+        let values = BrokerValues::new(Arc::new(file), NodeId(1), &image);
         assert_eq!(CoordinatorLogConfig::of_groups(&values).linger, expected, "{given:?}");
     }
 }
@@ -410,7 +419,8 @@ async fn small_partition_loads_beside_a_large_one() {
     let mut fixture = Fixture::new();
     fixture.create(OFFSETS_TOPIC, 2, &[]);
     let large = fixture.partition(OFFSETS_TOPIC, 0);
-    let mut writes = Writes::<WordShard>::new(Arc::clone(&large), 0, log_config(Linger::Adaptive));
+    let mut writes =
+        Writes::<WordShard>::new(Arc::clone(&large), LeaderEpoch(0), log_config(Linger::Adaptive));
     for _ in 0..2_000 {
         writes.add(&[(Bytes::from_static(b"word"), true)], START_MS).expect("small");
         writes.flush().expect("written");

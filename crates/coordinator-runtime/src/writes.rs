@@ -4,11 +4,12 @@
 
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_log::Verification;
 use ottla_replicas::{Append, Partition};
+use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 
 use super::batches::{self, Entry};
@@ -19,7 +20,7 @@ use super::shard::{BatchType, CoordinatorShard, RecordOf};
 pub(super) struct Writes<S: CoordinatorShard> {
     partition: Arc<Partition>,
     /// The leader epoch in which the shard is the partition's only writer.
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     log_config: CoordinatorLogConfig,
     /// Complete batches, in log order.
     sealed: Vec<(Bytes, Append)>,
@@ -34,13 +35,13 @@ pub(super) struct Writes<S: CoordinatorShard> {
 enum Flush {
     /// After this many iterations of the shard's loop.
     Turns(usize),
-    At(Duration),
+    At(MonotonicTime),
 }
 
 impl<S: CoordinatorShard> Writes<S> {
     pub(super) fn new(
         partition: Arc<Partition>,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         log_config: CoordinatorLogConfig,
     ) -> Self {
         Self {
@@ -136,7 +137,7 @@ impl<S: CoordinatorShard> Writes<S> {
     }
 
     /// Returns true if it is time to append. `queued_commands` is the number of queued commands.
-    pub(super) fn is_due(&mut self, queued_commands: usize, now: Duration) -> bool {
+    pub(super) fn is_due(&mut self, queued_commands: usize, now: MonotonicTime) -> bool {
         if !self.sealed.is_empty() {
             return true;
         }
@@ -161,7 +162,7 @@ impl<S: CoordinatorShard> Writes<S> {
     }
 
     /// Returns when the open batch's linger time ends.
-    pub(super) fn due(&self) -> Option<Duration> {
+    pub(super) fn due(&self) -> Option<MonotonicTime> {
         match self.flush {
             Some(Flush::At(at)) => Some(at),
             Some(Flush::Turns(_)) | None => None,

@@ -2,6 +2,7 @@
 //! partition's earlier records redundant, which allows the log to be pruned.
 
 use ottla_state_machine::{Decision, Millis};
+use ottla_time::MonotonicMillis;
 
 use super::coordinator::{ShareCoordinator, SoftChange, Touch};
 use super::record::{Change, Record};
@@ -18,22 +19,22 @@ pub(super) enum ColdCheck {
     /// The coordinator has just been loaded.
     #[default]
     Unplanned,
-    At(Millis),
+    At(MonotonicMillis),
     /// The last check hit a limit and must continue immediately.
     UnderWay,
 }
 
 impl ColdCheck {
-    pub(super) fn due(self) -> Millis {
+    pub(super) fn due(self) -> MonotonicMillis {
         match self {
             Self::At(at) => at,
-            Self::Unplanned | Self::UnderWay => Millis::MIN,
+            Self::Unplanned | Self::UnderWay => MonotonicMillis(i64::MIN),
         }
     }
 }
 
 impl ShareCoordinator {
-    pub(super) fn snapshot_cold_partitions(&self, now: Millis) -> Decision<Self> {
+    pub(super) fn snapshot_cold_partitions(&self, now: MonotonicMillis) -> Decision<Self> {
         let mut decision = Decision::nothing();
         if self.cold_check.due() > now {
             return decision;

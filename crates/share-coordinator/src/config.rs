@@ -2,6 +2,7 @@
 
 use ottla_metadata::config::BrokerValues;
 use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 
 /// Configuration of share coordinators. The defaults are Kafka's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +31,7 @@ impl Config {
         }
     }
 
-    pub(crate) fn next_cold_check(&self, now: Millis) -> Millis {
+    pub(crate) fn next_cold_check(&self, now: MonotonicMillis) -> MonotonicMillis {
         now.saturating_add(Millis::from(self.cold_snapshot_interval_ms))
     }
 }

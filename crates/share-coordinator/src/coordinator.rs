@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use ottla_metadata::MetadataImage;
 use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::SHARE_STATE_TOPIC;
@@ -49,7 +50,7 @@ impl Machine for ShareCoordinator {
     type Record = Record;
     type Touch = Touch;
 
-    fn decide(&self, token: Token, request: Request, now: Millis) -> Decision<Self> {
+    fn decide(&self, token: Token, request: Request, now: MonotonicMillis) -> Decision<Self> {
         match request {
             Request::Initialize(key, part) => self.initialize(token, key, &part, now),
             Request::Read(key, part) => self.read(token, key, &part, now),
@@ -83,11 +84,11 @@ impl Machine for ShareCoordinator {
         }
     }
 
-    fn expire(&self, now: Millis) -> Decision<Self> {
+    fn expire(&self, now: MonotonicMillis) -> Decision<Self> {
         self.snapshot_cold_partitions(now)
     }
 
-    fn next_deadline(&self) -> Option<Millis> {
+    fn next_deadline(&self) -> Option<MonotonicMillis> {
         Some(self.cold_check.due())
     }
 
@@ -148,8 +149,8 @@ impl ShareCoordinator {
     }
 
     /// Converts the monotonic time `now` to wall-clock time.
-    pub(super) fn wall_time(&self, now: Millis) -> Millis {
-        now.saturating_add(self.wall_clock_lead)
+    pub(super) fn wall_time(&self, now: MonotonicMillis) -> Millis {
+        now.0.saturating_add(self.wall_clock_lead)
     }
 
     /// Rejects a partition that does not exist in the cluster.

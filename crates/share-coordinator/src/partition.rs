@@ -1,5 +1,6 @@
 //! The state of one share partition.
 
+use ottla_ids::LeaderEpoch;
 use ottla_state_machine::{Millis, Offset};
 use ottla_wire::messages::{ShareSnapshotValue, ShareUpdateValue};
 
@@ -13,7 +14,7 @@ pub(crate) struct SharePartition {
     /// Increases when the state is reinitialized. Writes with an older epoch are rejected.
     pub state_epoch: i32,
     /// Epoch of the last leader that read the state.
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// −1 until the leader has chosen a start offset.
     pub start_offset: i64,
     /// Number of records at or after the start offset whose delivery is complete, or −1 if unknown.
@@ -25,7 +26,7 @@ pub(crate) struct SharePartition {
     pub batches: StateBatches,
     /// The highest epochs ever recorded. A snapshot can have lower epochs if the group's offsets
     /// were altered.
-    pub leader_epoch_max: i32,
+    pub leader_epoch_max: LeaderEpoch,
     pub state_epoch_max: i32,
     /// Number of updates that count toward the next snapshot.
     pub updates: i32,
@@ -45,18 +46,18 @@ impl SharePartition {
         batches.add(value.state_batches.iter().map(StateBatch::from), -1);
         // As in Kafka, only a snapshot triggered by the update count resets that count.
         let updates = before.map_or(0, |before| before.updates);
+        let leader_epoch = LeaderEpoch(value.leader_epoch);
         Self {
             snapshot_epoch: value.snapshot_epoch,
             state_epoch: value.state_epoch,
-            leader_epoch: value.leader_epoch,
+            leader_epoch,
             start_offset: value.start_offset,
             delivery_complete_count: value.delivery_complete_count,
             created_at: value.create_timestamp,
             written_at: value.write_timestamp,
             batches,
-            leader_epoch_max: before.map_or(value.leader_epoch, |before| {
-                before.leader_epoch_max.max(value.leader_epoch)
-            }),
+            leader_epoch_max: before
+                .map_or(leader_epoch, |before| before.leader_epoch_max.max(leader_epoch)),
             state_epoch_max: before
                 .map_or(value.state_epoch, |before| before.state_epoch_max.max(value.state_epoch)),
             updates: if updates >= updates_per_snapshot { 0 } else { updates },
@@ -69,8 +70,8 @@ impl SharePartition {
         Self {
             state_epoch: -1,
             state_epoch_max: -1,
-            leader_epoch: -1,
-            leader_epoch_max: -1,
+            leader_epoch: LeaderEpoch::NONE,
+            leader_epoch_max: LeaderEpoch::NONE,
             start_offset: -1,
             delivery_complete_count: -1,
             needed_from: offset,
@@ -83,9 +84,10 @@ impl SharePartition {
         if value.start_offset != -1 {
             self.start_offset = value.start_offset;
         }
-        if value.leader_epoch != -1 {
-            self.leader_epoch = value.leader_epoch;
-            self.leader_epoch_max = self.leader_epoch_max.max(value.leader_epoch);
+        let leader_epoch = LeaderEpoch(value.leader_epoch);
+        if leader_epoch != LeaderEpoch::NONE {
+            self.leader_epoch = leader_epoch;
+            self.leader_epoch_max = self.leader_epoch_max.max(leader_epoch);
         }
         self.delivery_complete_count = value.delivery_complete_count;
         self.batches.add(value.state_batches.iter().map(StateBatch::from), self.start_offset);
@@ -97,7 +99,7 @@ impl SharePartition {
         ShareSnapshotValue {
             snapshot_epoch: self.snapshot_epoch.saturating_add(1),
             state_epoch: self.state_epoch,
-            leader_epoch: self.leader_epoch,
+            leader_epoch: self.leader_epoch.0,
             start_offset: self.start_offset,
             delivery_complete_count: self.delivery_complete_count,
             create_timestamp: created_at,

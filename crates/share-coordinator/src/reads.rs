@@ -1,6 +1,8 @@
 //! Handles ReadShareGroupState and ReadShareGroupStateSummary.
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_ids::LeaderEpoch;
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{
     read_share_group_state_request, read_share_group_state_response,
@@ -22,10 +24,11 @@ impl ShareCoordinator {
         token: Token,
         key: PartitionKey,
         part: &read_share_group_state_request::PartitionData,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let partition = key.partition;
-        let known = match self.check_read(&key, part.leader_epoch) {
+        let leader_epoch = LeaderEpoch(part.leader_epoch);
+        let known = match self.check_read(&key, leader_epoch) {
             Ok(known) => known,
             Err(refusal) => {
                 let (error_code, error_message) = outcome(Some(refusal));
@@ -46,9 +49,9 @@ impl ShareCoordinator {
             ..Default::default()
         };
         let mut decision = Decision::answer(token, Response::Read(response));
-        if known.leader_epoch_max != part.leader_epoch {
+        if known.leader_epoch_max != leader_epoch {
             let addition = Addition {
-                leader_epoch: part.leader_epoch,
+                leader_epoch,
                 start_offset: known.start_offset,
                 delivery_complete_count: known.delivery_complete_count,
                 batches: &[],
@@ -61,12 +64,12 @@ impl ShareCoordinator {
     fn check_read(
         &self,
         key: &PartitionKey,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
     ) -> Result<&SharePartition, Refusal> {
         if key.partition < 0 {
             return Err(Refusal::invalid(NEGATIVE_PARTITION));
         }
-        if leader_epoch < 0 {
+        if !leader_epoch.is_valid() {
             return Err(Refusal::invalid(NEGATIVE_LEADER_EPOCH));
         }
         let known = self.partitions.get(key).ok_or(Refusal::invalid(UNINITIALIZED))?;
@@ -90,7 +93,7 @@ impl ShareCoordinator {
         if refusal.is_none() {
             let known = self.partitions.get(key);
             response.state_epoch = known.map_or(0, |known| known.state_epoch);
-            response.leader_epoch = known.map_or(0, |known| known.leader_epoch);
+            response.leader_epoch = known.map_or(0, |known| known.leader_epoch.0);
             response.start_offset = known.map_or(-1, |known| known.start_offset);
             response.delivery_complete_count =
                 known.map_or(-1, |known| known.delivery_complete_count);

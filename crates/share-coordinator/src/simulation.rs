@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_sim::{Crash, Dice, Seed, Trial, seeds};
 use ottla_state_machine::Token;
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::write_share_group_state_request::StateBatch;
 use ottla_wire::messages::{
     initialize_share_group_state_request, read_share_group_state_request,
@@ -76,7 +77,7 @@ impl World {
         let subject = ShareSubject { config, metadata: metadata(&[TOPIC], 1) };
         Self {
             dice,
-            trial: Trial::new(subject, 1_700_000_000_000),
+            trial: Trial::new(subject, MonotonicMillis(1_700_000_000_000)),
             shares: Default::default(),
             pending: BTreeMap::new(),
             late: Vec::new(),

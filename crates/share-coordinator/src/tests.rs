@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_metadata::MetadataImage;
 use ottla_sim::{Subject, Trial};
-use ottla_state_machine::{Millis, Runner, Token};
+use ottla_state_machine::{Runner, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::codec::Message;
 use ottla_wire::messages::{
     DeleteShareGroupStateRequest, InitializeShareGroupStateRequest, PartitionRecord,
@@ -83,7 +84,7 @@ fn replayed<R: StateRequest>(
     runner: &mut Runner<ShareCoordinator>,
     version: i16,
     body: &Bytes,
-    now: Millis,
+    now: MonotonicMillis,
 ) -> (Bytes, Vec<Record>) {
     let (group, parts) = R::decode_exact(body, version).expect("a request").into_parts();
     let [(topic_id, part)] = &parts[..] else { panic!("one part") };
@@ -128,7 +129,8 @@ fn answers_and_records_are_kafkas_byte_for_byte() {
             _ => panic!("{line}"),
         };
         let version = version.parse().expect("a version");
-        let (answered, records) = answer(&mut runner, version, &hex(body), now.unwrap_or(0));
+        let (answered, records) =
+            answer(&mut runner, version, &hex(body), MonotonicMillis(now.unwrap_or(0)));
         assert_eq!(answered, hex(response), "response {number}: {line}");
         for record in records {
             let written = record.encode().expect("it is written");
@@ -154,7 +156,10 @@ fn key(topic: usize, partition: i32) -> PartitionKey {
 
 fn trial() -> Trial<ShareSubject> {
     let config = Config { updates_per_snapshot: 500, cold_snapshot_interval_ms: 1_000 };
-    Trial::new(ShareSubject { config, metadata: metadata(&TOPICS, 1) }, 1_700_000_000_000)
+    Trial::new(
+        ShareSubject { config, metadata: metadata(&TOPICS, 1) },
+        MonotonicMillis(1_700_000_000_000),
+    )
 }
 
 fn ask(trial: &mut Trial<ShareSubject>, request: Request) -> Response {

@@ -7,7 +7,9 @@
 //! Within those epochs, late and duplicate writes are harmless: the start offset never decreases,
 //! and each offset keeps the most advanced state written for it.
 
-use ottla_state_machine::{Decision, Millis, Token};
+use ottla_ids::LeaderEpoch;
+use ottla_state_machine::{Decision, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{
     ShareSnapshotValue, ShareUpdateValue, delete_share_group_state_response,
@@ -28,7 +30,7 @@ const UNINITIALIZED: &str = "Write operation on uninitialized share partition no
 
 /// An incremental change to a share partition's state.
 pub(super) struct Addition<'a> {
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     pub start_offset: i64,
     pub delivery_complete_count: i32,
     pub batches: &'a [write_share_group_state_request::StateBatch],
@@ -40,7 +42,7 @@ impl ShareCoordinator {
         token: Token,
         key: PartitionKey,
         part: &initialize_share_group_state_request::PartitionData,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let partition = key.partition;
         let refusal = self.check_initialize(&key, part.state_epoch).err();
@@ -88,7 +90,7 @@ impl ShareCoordinator {
         token: Token,
         key: PartitionKey,
         part: &write_share_group_state_request::PartitionData,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Decision<Self> {
         let partition = key.partition;
         let known = self.check_write(&key, part);
@@ -127,7 +129,7 @@ impl ShareCoordinator {
             return Err(Refusal::invalid(NEGATIVE_STATE_EPOCH));
         }
         let known = self.partitions.get(key).ok_or(Refusal::invalid(UNINITIALIZED))?;
-        if known.leader_epoch_max > part.leader_epoch {
+        if known.leader_epoch_max > LeaderEpoch(part.leader_epoch) {
             return Err(ErrorCode::FencedLeaderEpoch.into());
         }
         if known.state_epoch_max > part.state_epoch {
@@ -145,7 +147,7 @@ impl ShareCoordinator {
         key: PartitionKey,
         known: &SharePartition,
         addition: &Addition<'_>,
-        now: Millis,
+        now: MonotonicMillis,
     ) -> Record {
         let start_offset = addition.start_offset.max(known.start_offset);
         let delivery_complete_count = match addition.start_offset.cmp(&known.start_offset) {
@@ -171,7 +173,7 @@ impl ShareCoordinator {
         batches.add(added, start_offset);
         let value = ShareUpdateValue {
             snapshot_epoch: known.snapshot_epoch,
-            leader_epoch: addition.leader_epoch,
+            leader_epoch: addition.leader_epoch.0,
             start_offset,
             delivery_complete_count,
             state_batches: batches.iter().map(Into::into).collect(),

@@ -1,7 +1,8 @@
 //! Validates and applies members' acknowledgments.
 
 use std::fmt;
-use std::time::Duration;
+
+use ottla_time::MonotonicTime;
 
 use crate::dead_letters::Cause;
 use crate::share_partition::SharePartition;
@@ -79,7 +80,7 @@ impl SharePartition {
         &mut self,
         member: &str,
         acknowledgements: &[Acknowledgement],
-        now: Duration,
+        now: MonotonicTime,
     ) -> Result<Option<u64>, Refusal> {
         for acknowledgement in acknowledgements {
             self.check(member, acknowledgement)?;
@@ -123,7 +124,12 @@ impl SharePartition {
     }
 
     /// Applies one acknowledgment. Returns true if it must be persisted.
-    fn decide(&mut self, acknowledgement: &Acknowledgement, write: u64, now: Duration) -> bool {
+    fn decide(
+        &mut self,
+        acknowledgement: &Acknowledgement,
+        write: u64,
+        now: MonotonicTime,
+    ) -> bool {
         let Acknowledgement { first_offset, last_offset, kind } = *acknowledgement;
         let first = first_offset.max(self.window.start());
         if last_offset < first {

@@ -1,7 +1,8 @@
 //! Acquires records for a member.
 
 use std::sync::Arc;
-use std::time::Duration;
+
+use ottla_time::MonotonicTime;
 
 use crate::limits::Limits;
 use crate::order::HeldBack;
@@ -49,7 +50,7 @@ pub struct AcquiredRange {
 struct Acquired<'a> {
     request: &'a Acquisition,
     limits: Limits,
-    now: Duration,
+    now: MonotonicTime,
     held: HeldBack,
     left: i64,
     /// Number of records that can still be added to a reduced range of possible poison records.
@@ -67,7 +68,7 @@ impl SharePartition {
         &mut self,
         request: &Acquisition,
         batches: &[LogBatch],
-        now: Duration,
+        now: MonotonicTime,
     ) -> Vec<AcquiredRange> {
         let limits = self.limits;
         let held = self.held_back();
@@ -268,7 +269,7 @@ mod tests {
         let request =
             Acquisition { member, fetch_offset, records_max, range_records: 10, is_exact };
         let from = batches.partition_point(|batch| batch.last_offset < fetch_offset);
-        let ranges = partition.acquire(&request, &batches[from..], Duration::ZERO);
+        let ranges = partition.acquire(&request, &batches[from..], MonotonicTime::ZERO);
         ranges.iter().map(|it| (it.first_offset, it.last_offset, it.delivery_count)).collect()
     }
 
@@ -295,9 +296,13 @@ mod tests {
                 let last_offset = *last_offset;
                 let kind = AcknowledgeType::Release;
                 let released = Acknowledgement { first_offset, last_offset, kind };
-                let write = partition.acknowledge("m", &[released], Duration::ZERO);
+                let write = partition.acknowledge("m", &[released], MonotonicTime::ZERO);
                 assert_eq!(write, Ok(partition.take_write().map(|write| write.number)));
-                partition.written(write.expect("owned").expect("a write"), true, Duration::ZERO);
+                partition.written(
+                    write.expect("owned").expect("a write"),
+                    true,
+                    MonotonicTime::ZERO,
+                );
             }
             ranges
         };

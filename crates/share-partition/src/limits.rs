@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use ottla_time::{ExponentialBackoff, MonotonicTime};
+
 use crate::dead_letters::Cause;
 use crate::window::{Ending, State};
 
@@ -62,7 +64,7 @@ impl Limits {
     }
 
     /// Returns the new state of records whose delivery ends at `now`.
-    pub(crate) fn state_after(&self, ending: Ending, deliveries: i16, now: Duration) -> State {
+    pub(crate) fn state_after(&self, ending: Ending, deliveries: i16, now: MonotonicTime) -> State {
         match ending {
             Ending::Available => {
                 let pause = self.pause_after(deliveries);
@@ -75,9 +77,8 @@ impl Limits {
     }
 
     fn pause_after(&self, deliveries: i16) -> Duration {
-        let doublings = u32::try_from(deliveries - 1).unwrap_or(0);
-        let grown = self.backoff.saturating_mul(2_u32.saturating_pow(doublings));
-        grown.min(self.backoff_max).max(self.backoff)
+        let backoff = ExponentialBackoff::new(self.backoff, self.backoff_max.max(self.backoff));
+        backoff.delay_after(u32::try_from(deliveries).unwrap_or(0))
     }
 }
 

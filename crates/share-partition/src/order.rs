@@ -9,7 +9,8 @@
 //! in the log until any such locks have expired.
 
 use std::collections::{HashSet, VecDeque};
-use std::time::Duration;
+
+use ottla_time::MonotonicTime;
 
 use crate::share_partition::SharePartition;
 use crate::window::State;
@@ -53,7 +54,7 @@ impl Keys {
 pub(crate) struct FormerLocks {
     /// The first offset that no previous leader could have delivered.
     end: i64,
-    pub until: Duration,
+    pub until: MonotonicTime,
 }
 
 /// The records that must not be delivered yet.
@@ -101,7 +102,7 @@ impl SharePartition {
 
     /// If the group uses key ordering, holds back keyed records before offset `end` until the time
     /// `until`.
-    pub fn await_former_locks(&mut self, end: i64, until: Duration) {
+    pub fn await_former_locks(&mut self, end: i64, until: MonotonicTime) {
         self.former_locks = Some(FormerLocks { end, until });
     }
 
@@ -137,6 +138,8 @@ impl SharePartition {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use std::sync::Arc;
 
     use super::*;
@@ -170,16 +173,16 @@ mod tests {
                 range_records: 100,
                 is_exact: false,
             };
-            let ranges = self.0.acquire(&wish, &[self.1], Duration::ZERO);
+            let ranges = self.0.acquire(&wish, &[self.1], MonotonicTime::ZERO);
             ranges.iter().flat_map(|range| range.first_offset..=range.last_offset).collect()
         }
 
         fn acknowledge(&mut self, offset: i64, kind: AcknowledgeType) {
             let given = Acknowledgement { first_offset: offset, last_offset: offset, kind };
-            self.0.acknowledge("m", &[given], Duration::ZERO).expect("the member's");
+            self.0.acknowledge("m", &[given], MonotonicTime::ZERO).expect("the member's");
             assert_eq!(self.acquire(), [], "the next record waits for the write");
             let write = self.0.take_write().expect("a change");
-            self.0.written(write.number, true, Duration::ZERO);
+            self.0.written(write.number, true, MonotonicTime::ZERO);
         }
     }
 
@@ -198,7 +201,7 @@ mod tests {
     #[test]
     fn new_leader_holds_back_old_records_with_keys_until_former_locks_have_expired() {
         let mut queue = Queue::of("a-ab");
-        let until = Duration::from_secs(1);
+        let until = MonotonicTime(Duration::from_secs(1));
         queue.0.await_former_locks(2, until);
         assert_eq!(queue.acquire(), [1, 3]);
         assert_eq!(queue.0.next_timeout(), Some(until));

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use ottla_time::MonotonicTime;
+
 use crate::limits::Limits;
 use crate::order::{FormerLocks, Keys};
 use crate::storage::{PendingWrite, give_back};
@@ -79,13 +81,13 @@ impl SharePartition {
 
     /// Returns when [`SharePartition::expire`] should next be called.
     #[must_use]
-    pub fn next_timeout(&self) -> Option<Duration> {
+    pub fn next_timeout(&self) -> Option<MonotonicTime> {
         let own = self.window.first_timer().map(|(time, _)| time);
         own.into_iter().chain(self.former_locks.map(|locks| locks.until)).min()
     }
 
     /// Expires overdue locks and backoffs. Returns true if records may have become available.
-    pub fn expire(&mut self, now: Duration) -> bool {
+    pub fn expire(&mut self, now: MonotonicTime) -> bool {
         let limits = self.limits;
         let mut is_due = false;
         let mut is_ready = self.former_locks.take_if(|locks| locks.until <= now).is_some();
@@ -111,17 +113,17 @@ impl SharePartition {
 
     /// Returns the active backoffs, which are not part of the persisted state.
     #[must_use]
-    pub fn pauses(&self, now: Duration) -> Vec<Pause> {
+    pub fn pauses(&self, now: MonotonicTime) -> Vec<Pause> {
         let runs = self.window.between(self.window.start(), self.window.end());
         let pauses = runs.filter_map(|(first_offset, run)| {
             let State::Available { from: Some(from) } = run.state else { return None };
-            Some(Pause { first_offset, last_offset: run.last, left: from.checked_sub(now)? })
+            Some(Pause { first_offset, last_offset: run.last, left: from.0.checked_sub(now.0)? })
         });
         pauses.collect()
     }
 
     /// Resumes a backoff that started before the state was loaded.
-    pub fn resume(&mut self, pause: &Pause, now: Duration) {
+    pub fn resume(&mut self, pause: &Pause, now: MonotonicTime) {
         let first = pause.first_offset.max(self.window.start());
         let last = pause.last_offset.min(self.window.end() - 1);
         if first > last {
@@ -145,12 +147,12 @@ impl SharePartition {
     ///
     /// The member may still be processing its records, so with key ordering they stay locked until
     /// the locks expire.
-    pub fn disconnect(&mut self, member: &str, now: Duration) -> bool {
+    pub fn disconnect(&mut self, member: &str, now: MonotonicTime) -> bool {
         !self.limits.is_ordered && self.release(member, now)
     }
 
     /// Releases a member's records after it closes its session. Returns true if it held any.
-    pub fn release(&mut self, member: &str, now: Duration) -> bool {
+    pub fn release(&mut self, member: &str, now: MonotonicTime) -> bool {
         let limits = self.limits;
         let start = self.window.start();
         let end = self.window.end();

@@ -1,6 +1,6 @@
 //! Loads and writes the state that a share partition persists in `__share_group_state`.
 
-use std::time::Duration;
+use ottla_time::MonotonicTime;
 
 use crate::dead_letters::Cause;
 use crate::limits::Limits;
@@ -183,7 +183,7 @@ impl SharePartition {
     ///
     /// If the write failed, its acknowledgments are rolled back: each record returns to its member,
     /// or is released if its lock has expired. Other changes are carried over to the next write.
-    pub fn written(&mut self, number: u64, is_stored: bool, now: Duration) -> bool {
+    pub fn written(&mut self, number: u64, is_stored: bool, now: MonotonicTime) -> bool {
         let Some(out) = self.out.take_if(|out| out.number == number) else { return false };
         let limits = self.limits;
         if is_stored {
@@ -235,7 +235,7 @@ impl SharePartition {
 }
 
 /// Applies the result of a write to records that were in it.
-fn end_write(run: &mut Run, number: u64, is_stored: bool, limits: &Limits, now: Duration) {
+fn end_write(run: &mut Run, number: u64, is_stored: bool, limits: &Limits, now: MonotonicTime) {
     let State::Acquired(lock) = &mut run.state else {
         run.is_unsaved |= !is_stored;
         return;
@@ -253,7 +253,7 @@ fn end_write(run: &mut Run, number: u64, is_stored: bool, limits: &Limits, now: 
 
 /// Ends a delivery without an acknowledgment. The records become available again unless they have
 /// reached the delivery limit.
-pub(crate) fn give_back(run: &mut Run, limits: &Limits, now: Duration) {
+pub(crate) fn give_back(run: &mut Run, limits: &Limits, now: MonotonicTime) {
     run.state = limits.state_after(limits.released(run.deliveries), run.deliveries, now);
     run.is_unsaved = true;
 }
@@ -286,6 +286,7 @@ fn push_batch(
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
+    use std::time::Duration;
 
     use super::*;
     use crate::{Acquisition, LogBatch};
@@ -308,16 +309,17 @@ mod tests {
             is_exact: false,
         };
         let batch = LogBatch { first_offset: 0, last_offset: 0, has_records: true };
-        assert_eq!(partition.acquire(&wish, &[batch], Duration::ZERO).len(), 1);
-        assert_eq!(partition.next_timeout(), Some(second));
-        assert!(partition.expire(second));
+        assert_eq!(partition.acquire(&wish, &[batch], MonotonicTime::ZERO).len(), 1);
+        let expiry = MonotonicTime(second);
+        assert_eq!(partition.next_timeout(), Some(expiry));
+        assert!(partition.expire(expiry));
         for is_stored in [false, true] {
             let write = partition.take_write().expect("a change");
             assert_eq!((write.start_offset, write.delivered), (0, 1));
             let [given_up] = write.batches[..] else { panic!("one batch, not {write:?}") };
             assert_eq!((given_up.state, given_up.delivery_count), (StoredState::Archived, 1));
             assert_eq!((partition.start_offset(), partition.take_write()), (0, None));
-            assert!(partition.written(write.number, is_stored, second));
+            assert!(partition.written(write.number, is_stored, expiry));
         }
         assert_eq!((partition.start_offset(), partition.has_unstored_changes()), (1, false));
     }

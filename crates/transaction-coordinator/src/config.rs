@@ -2,6 +2,7 @@
 
 use ottla_metadata::config::BrokerValues;
 use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 
 /// Configuration of transactions. The defaults are Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,11 +51,11 @@ impl Config {
         }
     }
 
-    pub(crate) fn next_abort_check(&self, now: Millis) -> Millis {
+    pub(crate) fn next_abort_check(&self, now: MonotonicMillis) -> MonotonicMillis {
         now.saturating_add(Millis::from(self.abort_interval_ms))
     }
 
-    pub(crate) fn next_expiry_check(&self, now: Millis) -> Millis {
+    pub(crate) fn next_expiry_check(&self, now: MonotonicMillis) -> MonotonicMillis {
         now.saturating_add(Millis::from(self.expiry_interval_ms))
     }
 }

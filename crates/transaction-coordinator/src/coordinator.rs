@@ -6,13 +6,15 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::ProducerEpoch;
 use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 
 use super::config::Config;
 use super::record::Record;
 use super::request::{Body, Partitions, Request, Response};
-use super::state::{NO_EPOCH, State, Transaction};
+use super::state::{State, Transaction};
 
 /// Coordinates the transactions of one `__transaction_state` partition.
 #[derive(Clone, Debug)]
@@ -22,9 +24,9 @@ pub struct TransactionCoordinator {
     /// Transactions whose markers are being written, keyed by the offset of their prepare record.
     pub(super) preparing: BTreeMap<Offset, String>,
     /// When to check for timed-out transactions next. `None` until the first call to `expire`.
-    pub(super) next_abort_check: Option<Millis>,
+    pub(super) next_abort_check: Option<MonotonicMillis>,
     /// When to check for expired transactional IDs next.
-    pub(super) next_expiry_check: Millis,
+    pub(super) next_expiry_check: MonotonicMillis,
     pub(super) transaction_version: i16,
     /// Wall-clock time minus the monotonic time used for deadlines.
     wall_clock_lead: Millis,
@@ -36,10 +38,10 @@ pub struct Touch(pub(super) SoftChange);
 
 #[derive(Debug)]
 pub(super) enum SoftChange {
-    LastEpoch { transactional_id: String, epoch: i16 },
+    LastEpoch { transactional_id: String, epoch: ProducerEpoch },
     Marked { transactional_id: String, partitions: Partitions },
-    CheckAbortsAt(Millis),
-    CheckExpiryAt(Millis),
+    CheckAbortsAt(MonotonicMillis),
+    CheckExpiryAt(MonotonicMillis),
     TransactionVersion(i16),
 }
 
@@ -49,7 +51,7 @@ impl Machine for TransactionCoordinator {
     type Record = Record;
     type Touch = Touch;
 
-    fn decide(&self, token: Token, request: Request, now: Millis) -> Decision<Self> {
+    fn decide(&self, token: Token, request: Request, now: MonotonicMillis) -> Decision<Self> {
         let Request { body, fresh_producer_id } = request;
         // Start and update times are persisted, so they use the wall clock.
         let now = self.wall_time(now);
@@ -82,12 +84,14 @@ impl Machine for TransactionCoordinator {
         }
     }
 
-    fn expire(&self, now: Millis) -> Decision<Self> {
+    fn expire(&self, now: MonotonicMillis) -> Decision<Self> {
         self.expire_due(now)
     }
 
-    fn next_deadline(&self) -> Option<Millis> {
-        let Some(next_abort_check) = self.next_abort_check else { return Some(Millis::MIN) };
+    fn next_deadline(&self) -> Option<MonotonicMillis> {
+        let Some(next_abort_check) = self.next_abort_check else {
+            return Some(MonotonicMillis(i64::MIN));
+        };
         Some(next_abort_check.min(self.next_expiry_check))
     }
 
@@ -137,14 +141,14 @@ impl TransactionCoordinator {
             transactions: BTreeMap::new(),
             preparing: BTreeMap::new(),
             next_abort_check: None,
-            next_expiry_check: Millis::MAX,
+            next_expiry_check: MonotonicMillis::MAX,
             wall_clock_lead: 0,
         }
     }
 
     /// Converts the monotonic time `now` to wall-clock time.
-    pub(super) fn wall_time(&self, now: Millis) -> Millis {
-        now.saturating_add(self.wall_clock_lead)
+    pub(super) fn wall_time(&self, now: MonotonicMillis) -> Millis {
+        now.0.saturating_add(self.wall_clock_lead)
     }
 
     /// Returns the number of transactional IDs in each state.
@@ -176,7 +180,7 @@ impl TransactionCoordinator {
             value,
             self.transaction_version,
         ));
-        if next.last_epoch != NO_EPOCH {
+        if next.last_epoch != ProducerEpoch::NONE {
             let transactional_id = transactional_id.to_owned();
             let touch = SoftChange::LastEpoch { transactional_id, epoch: next.last_epoch };
             decision.touches.push(Touch(touch));

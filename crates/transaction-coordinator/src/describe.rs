@@ -87,7 +87,7 @@ fn description(transactional_id: String, transaction: &Transaction) -> Transacti
         transaction_timeout_ms: transaction.timeout_ms,
         transaction_start_time_ms: transaction.started_at,
         producer_id: transaction.producer_id,
-        producer_epoch: transaction.producer_epoch,
+        producer_epoch: transaction.producer_epoch.0,
         topics: topics.collect(),
         ..TransactionState::default()
     }

@@ -5,6 +5,7 @@
 //! bumps the epoch. A request with the previous epoch is then recognized as a retry, and a producer
 //! can abort without knowing whether any of its writes arrived.
 
+use ottla_ids::ProducerEpoch;
 use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::ProducerIdAndEpoch;
@@ -12,7 +13,7 @@ use ottla_wire::records::ProducerIdAndEpoch;
 use super::EPOCH_PER_TRANSACTION;
 use super::coordinator::TransactionCoordinator;
 use super::request::{Producer, Response};
-use super::state::{NO_EPOCH, State, Transaction};
+use super::state::{MAX_EPOCH, MAX_USABLE_EPOCH, State, Transaction, checked_next};
 
 /// An EndTxn request.
 pub(super) struct End {
@@ -92,14 +93,14 @@ impl TransactionCoordinator {
         let asked_id = end.producer.producer_id;
         let asked_epoch = end.producer.producer_epoch;
         let client = transaction.client();
-        let is_current = asked_epoch == client.producer_epoch;
+        let is_current = asked_epoch == transaction.client_epoch();
         let follows_versions = transaction.client_version >= EPOCH_PER_TRANSACTION;
         let repeats_over_new_id = follows_versions
             && transaction.previous_producer_id == asked_id
-            && asked_epoch == i16::MAX - 1
-            && transaction.producer_epoch == 0;
+            && asked_epoch == MAX_USABLE_EPOCH
+            && transaction.producer_epoch == ProducerEpoch(0);
         let repeats = repeats_over_new_id
-            || (follows_versions && asked_epoch.checked_add(1) == Some(transaction.producer_epoch));
+            || (follows_versions && checked_next(asked_epoch) == Some(transaction.producer_epoch));
         if client.producer_id != asked_id && !repeats_over_new_id {
             // Another producer has taken over the prepared transaction with a new producer ID.
             if transaction.is_kept() && transaction.producer_id == asked_id {
@@ -116,7 +117,7 @@ impl TransactionCoordinator {
             State::CompleteAbort => repeats && !end.is_commit,
             _ => false,
         };
-        if is_done && transaction.producer_epoch == i16::MAX {
+        if is_done && transaction.producer_epoch == MAX_EPOCH {
             // The coordinator's abort used the maximum epoch, which is never given to a producer.
             let Some(fresh) = fresh else { return Ok(EndStep::NeedsProducerId) };
             let timeout_ms = transaction.timeout_ms;
@@ -135,9 +136,11 @@ impl TransactionCoordinator {
         };
         let next = transaction.prepared(end.is_commit, end.client_version, now).map(|next| {
             match next_producer_id {
-                Some(fresh) => {
-                    Transaction { next_producer_id: fresh, next_producer_epoch: NO_EPOCH, ..next }
-                }
+                Some(fresh) => Transaction {
+                    next_producer_id: fresh,
+                    next_producer_epoch: ProducerEpoch::NONE,
+                    ..next
+                },
                 None => next,
             }
         });

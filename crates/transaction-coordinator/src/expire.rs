@@ -1,6 +1,7 @@
 //! Aborts timed-out transactions and removes expired transactional IDs.
 
 use ottla_state_machine::{Decision, Millis};
+use ottla_time::MonotonicMillis;
 
 use super::coordinator::{SoftChange, Touch, TransactionCoordinator};
 use super::record::Record;
@@ -14,7 +15,7 @@ const RECORDS_MAX: usize = 1_000;
 const NO_TIMEOUT: i32 = i32::MAX;
 
 impl TransactionCoordinator {
-    pub(super) fn expire_due(&self, now: Millis) -> Decision<Self> {
+    pub(super) fn expire_due(&self, now: MonotonicMillis) -> Decision<Self> {
         let Some(next_abort_check) = self.next_abort_check else {
             let aborts = Touch(SoftChange::CheckAbortsAt(self.config.next_abort_check(now)));
             let expiry = Touch(SoftChange::CheckExpiryAt(self.config.next_expiry_check(now)));
@@ -30,7 +31,7 @@ impl TransactionCoordinator {
     }
 
     /// Aborts timed-out transactions and fences their producers.
-    fn abort_timed_out(&self, now: Millis) -> Decision<Self> {
+    fn abort_timed_out(&self, now: MonotonicMillis) -> Decision<Self> {
         let mut decision = Decision::nothing();
         let wall_time = self.wall_time(now);
         let timed_out = self.transactions.iter().filter(|(_, open)| is_timed_out(open, wall_time));
@@ -44,7 +45,7 @@ impl TransactionCoordinator {
         decision
     }
 
-    fn remove_expired_ids(&self, now: Millis) -> Decision<Self> {
+    fn remove_expired_ids(&self, now: MonotonicMillis) -> Decision<Self> {
         let expiration_ms = Millis::from(self.config.id_expiration_ms);
         let unused_since = self.wall_time(now).saturating_sub(expiration_ms);
         let unused = self.transactions.iter().filter(|(_, transaction)| {

@@ -3,8 +3,10 @@
 
 use std::ops::{Deref, DerefMut};
 
+use ottla_ids::ProducerEpoch;
 use ottla_sim::Subject;
 use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::ProducerIdAndEpoch;
 
@@ -53,7 +55,7 @@ impl DerefMut for Harness {
 
 impl Harness {
     pub(super) fn new(config: Config) -> Self {
-        let harness = ottla_sim::Trial::new(TransactionSubject(config), BEGIN);
+        let harness = ottla_sim::Trial::new(TransactionSubject(config), MonotonicMillis(BEGIN));
         Self { harness, next_producer_id: 1_000 }
     }
 
@@ -153,7 +155,7 @@ pub(super) fn named(id: &str, producer: ProducerIdAndEpoch) -> Producer {
     Producer {
         transactional_id: id.to_owned(),
         producer_id: producer.producer_id,
-        producer_epoch: producer.producer_epoch,
+        producer_epoch: ProducerEpoch(producer.producer_epoch),
     }
 }
 

@@ -9,6 +9,7 @@
 //! epoch, plus a separate ID and epoch for itself that fence the previous producer. After another
 //! restart, it can take over the transaction again.
 
+use ottla_ids::ProducerEpoch;
 use ottla_state_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::ProducerIdAndEpoch;
@@ -16,7 +17,7 @@ use ottla_wire::records::ProducerIdAndEpoch;
 use super::EPOCH_PER_TRANSACTION;
 use super::coordinator::TransactionCoordinator;
 use super::request::{InitProducerId, Response};
-use super::state::{NO_EPOCH, State, Transaction, is_exhausted};
+use super::state::{MAX_EPOCH, State, Transaction, checked_next, is_exhausted};
 
 /// Result of checking the request.
 enum InitStep {
@@ -93,13 +94,15 @@ impl TransactionCoordinator {
         // Accept the current epoch, or the previous epoch if the coordinator's abort used the
         // maximum epoch.
         let is_own = |expected: ProducerIdAndEpoch| {
-            let epoch = expected.producer_epoch;
+            let epoch = ProducerEpoch(expected.producer_epoch);
             let current = transaction.producer_epoch;
-            epoch == current || current == i16::MAX && epoch == transaction.last_epoch
+            epoch == current || current == MAX_EPOCH && epoch == transaction.last_epoch
         };
         if transaction.is_exhausted() && request.expected.is_none_or(is_own) {
             let Some(producer_id) = fresh else { return Ok(InitStep::NeedsProducerId) };
-            let last_epoch = request.expected.map_or(NO_EPOCH, |own| own.producer_epoch);
+            let last_epoch = request
+                .expected
+                .map_or(ProducerEpoch::NONE, |own| ProducerEpoch(own.producer_epoch));
             return Ok(InitStep::Begin(transaction.rotated(
                 producer_id,
                 last_epoch,
@@ -122,7 +125,7 @@ impl TransactionCoordinator {
             (true, None) => InitStep::NeedsProducerId,
             (true, Some(next_producer_id)) => InitStep::Abort(Transaction {
                 next_producer_id,
-                next_producer_epoch: NO_EPOCH,
+                next_producer_epoch: ProducerEpoch::NONE,
                 ..next
             }),
         }
@@ -145,9 +148,10 @@ fn keep(transaction: &Transaction, timeout_ms: i32, fresh: Option<i64>, now: Mil
 fn is_known(transaction: &Transaction, expected: ProducerIdAndEpoch) -> bool {
     let ProducerIdAndEpoch { producer_id, producer_epoch } = expected;
     // This is a retry if the ID was rotated because of epoch exhaustion and the response was lost.
-    let repeats = producer_id == transaction.previous_producer_id && is_exhausted(producer_epoch);
+    let repeats = producer_id == transaction.previous_producer_id
+        && is_exhausted(ProducerEpoch(producer_epoch));
     let is_client = producer_id == transaction.client().producer_id;
-    transaction.producer_epoch == NO_EPOCH || is_client || repeats
+    transaction.producer_epoch == ProducerEpoch::NONE || is_client || repeats
 }
 
 /// Assigns the next epoch, or the current epoch again for a retry.
@@ -158,10 +162,12 @@ fn begin(
     now: Millis,
 ) -> Result<Transaction, ErrorCode> {
     let current = transaction.producer_epoch;
-    let expected = expected.map(|expected| expected.producer_epoch);
+    let expected = expected.map(|expected| ProducerEpoch(expected.producer_epoch));
     let (epoch, last_epoch) = match expected {
-        None => (current.checked_add(1), NO_EPOCH),
-        Some(epoch) if current == NO_EPOCH || epoch == current => (current.checked_add(1), current),
+        None => (checked_next(current), ProducerEpoch::NONE),
+        Some(epoch) if current == ProducerEpoch::NONE || epoch == current => {
+            (checked_next(current), current)
+        }
         Some(epoch) if epoch == transaction.last_epoch => (Some(current), epoch),
         Some(_) => return Err(ErrorCode::ProducerFenced),
     };

@@ -9,11 +9,12 @@
 //! This is safe because a duplicate marker has no effect, and the producer cannot start another
 //! transaction until the current transaction is complete.
 
+use ottla_ids::ProducerEpoch;
 use ottla_state_machine::{Decision, Millis, Offset, Token};
 
 use super::coordinator::{SoftChange, Touch, TransactionCoordinator};
 use super::request::{Partitions, Response};
-use super::state::State;
+use super::state::{MAX_EPOCH, State};
 
 /// The markers to write for one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +23,7 @@ pub struct Markers {
     /// Offset of the prepare record, which uniquely identifies this commit or abort.
     pub prepared_at: Offset,
     pub producer_id: i64,
-    pub producer_epoch: i16,
+    pub producer_epoch: ProducerEpoch,
     pub is_commit: bool,
     /// The `transaction.version` under which the transaction ended.
     pub transaction_version: i16,
@@ -50,7 +51,7 @@ impl TransactionCoordinator {
                 transaction_version: match transaction.producer_epoch {
                     // The epoch cannot be bumped, so the marker has the same epoch as the
                     // transaction's records.
-                    i16::MAX => 0,
+                    MAX_EPOCH => 0,
                     _ => transaction.client_version,
                 },
                 partitions: transaction.unmarked.clone(),

@@ -91,7 +91,7 @@ pub(super) fn check_producer(
             Err(ErrorCode::InvalidProducerIdMapping)
         };
     }
-    if client.producer_epoch == producer.producer_epoch {
+    if transaction.client_epoch() == producer.producer_epoch {
         Ok(())
     } else {
         Err(ErrorCode::ProducerFenced)

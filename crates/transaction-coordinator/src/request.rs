@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_ids::ProducerEpoch;
 use ottla_state_machine::Offset;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::describe_transactions_response::TransactionState;
@@ -118,7 +119,7 @@ pub struct InitProducerId {
 pub struct Producer {
     pub transactional_id: String,
     pub producer_id: i64,
-    pub producer_epoch: i16,
+    pub producer_epoch: ProducerEpoch,
 }
 
 /// Response of a transaction coordinator.

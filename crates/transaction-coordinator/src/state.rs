@@ -4,6 +4,7 @@
 //! epoch is not persisted. As in Kafka, a producer that retries InitProducerId after a coordinator
 //! change is therefore fenced.
 
+use ottla_ids::ProducerEpoch;
 use ottla_state_machine::{Millis, Offset};
 use ottla_wire::messages::TransactionLogValue;
 use ottla_wire::messages::transaction_log_value::PartitionsSchema;
@@ -13,7 +14,10 @@ use super::EPOCH_PER_TRANSACTION;
 use super::request::Partitions;
 
 pub(super) const NO_ID: i64 = -1;
-pub(super) const NO_EPOCH: i16 = -1;
+/// Reserved for fencing. It is never given to a producer.
+pub(super) const MAX_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX);
+/// The highest epoch that is given to a producer.
+pub(super) const MAX_USABLE_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
 
 /// Transaction state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -103,10 +107,10 @@ pub(super) struct Transaction {
     /// exhausted, or if another producer has taken over a prepared transaction (KIP-939).
     pub(super) next_producer_id: i64,
     /// The epoch for `next_producer_id`. -1 means the first epoch of a new ID.
-    pub(super) next_producer_epoch: i16,
-    pub(super) producer_epoch: i16,
+    pub(super) next_producer_epoch: ProducerEpoch,
+    pub(super) producer_epoch: ProducerEpoch,
     /// Soft state: the previous epoch, if the producer itself requested the bump.
-    pub(super) last_epoch: i16,
+    pub(super) last_epoch: ProducerEpoch,
     pub(super) timeout_ms: i32,
     pub(super) state: State,
     pub(super) partitions: Partitions,
@@ -127,9 +131,9 @@ impl Transaction {
             producer_id,
             previous_producer_id: NO_ID,
             next_producer_id: NO_ID,
-            next_producer_epoch: NO_EPOCH,
-            producer_epoch: NO_EPOCH,
-            last_epoch: NO_EPOCH,
+            next_producer_epoch: ProducerEpoch::NONE,
+            producer_epoch: ProducerEpoch::NONE,
+            last_epoch: ProducerEpoch::NONE,
             timeout_ms: 0,
             state: State::Empty,
             partitions: Partitions::new(),
@@ -152,9 +156,9 @@ impl Transaction {
             producer_id: value.producer_id,
             previous_producer_id: value.previous_producer_id,
             next_producer_id: value.next_producer_id,
-            next_producer_epoch: value.next_producer_epoch,
-            producer_epoch: value.producer_epoch,
-            last_epoch: NO_EPOCH,
+            next_producer_epoch: ProducerEpoch(value.next_producer_epoch),
+            producer_epoch: ProducerEpoch(value.producer_epoch),
+            last_epoch: ProducerEpoch::NONE,
             timeout_ms: value.transaction_timeout_ms,
             state,
             unmarked: if state.is_preparing() { partitions.clone() } else { Partitions::new() },
@@ -176,8 +180,8 @@ impl Transaction {
             producer_id: self.producer_id,
             previous_producer_id: self.previous_producer_id,
             next_producer_id: self.next_producer_id,
-            next_producer_epoch: self.next_producer_epoch,
-            producer_epoch: self.producer_epoch,
+            next_producer_epoch: self.next_producer_epoch.0,
+            producer_epoch: self.producer_epoch.0,
             transaction_timeout_ms: self.timeout_ms,
             transaction_status: self.state.id(),
             transaction_partitions: (self.state != State::Empty).then(|| topics.collect()),
@@ -189,7 +193,7 @@ impl Transaction {
     }
 
     pub(super) fn producer(&self) -> ProducerIdAndEpoch {
-        ProducerIdAndEpoch { producer_id: self.producer_id, producer_epoch: self.producer_epoch }
+        ProducerIdAndEpoch { producer_id: self.producer_id, producer_epoch: self.producer_epoch.0 }
     }
 
     /// Returns the client's producer ID and epoch. They differ from the transaction's if a
@@ -198,30 +202,34 @@ impl Transaction {
         if self.is_kept() {
             ProducerIdAndEpoch {
                 producer_id: self.next_producer_id,
-                producer_epoch: self.next_producer_epoch,
+                producer_epoch: self.next_producer_epoch.0,
             }
         } else {
             self.producer()
         }
     }
 
+    pub(super) fn client_epoch(&self) -> ProducerEpoch {
+        ProducerEpoch(self.client().producer_epoch)
+    }
+
     /// Returns true if a restarted producer has taken over the prepared transaction, which can then only be ended.
     pub(super) fn is_kept(&self) -> bool {
-        self.state == State::Ongoing && self.next_producer_epoch != NO_EPOCH
+        self.state == State::Ongoing && self.next_producer_epoch != ProducerEpoch::NONE
     }
 
     /// Returns true if the producer has the highest usable epoch. The next epoch is reserved so
     /// that the coordinator can always fence the producer.
     pub(super) fn is_exhausted(&self) -> bool {
-        is_exhausted(self.client().producer_epoch)
+        is_exhausted(self.client_epoch())
     }
 
     /// Hands the prepared transaction to `client`, fencing the previous producer.
     pub(super) fn kept(&self, client: ProducerIdAndEpoch, timeout_ms: i32, now: Millis) -> Self {
         Self {
             next_producer_id: client.producer_id,
-            next_producer_epoch: client.producer_epoch,
-            last_epoch: NO_EPOCH,
+            next_producer_epoch: ProducerEpoch(client.producer_epoch),
+            last_epoch: ProducerEpoch::NONE,
             timeout_ms,
             updated_at: now,
             ..self.clone()
@@ -231,15 +239,15 @@ impl Transaction {
     /// Resets to the `Empty` state with the given epoch.
     pub(super) fn initialized(
         &self,
-        epoch: i16,
-        last_epoch: i16,
+        epoch: ProducerEpoch,
+        last_epoch: ProducerEpoch,
         timeout_ms: i32,
         now: Millis,
     ) -> Self {
         Self {
             previous_producer_id: self.producer_id,
             next_producer_id: NO_ID,
-            next_producer_epoch: NO_EPOCH,
+            next_producer_epoch: ProducerEpoch::NONE,
             producer_epoch: epoch,
             last_epoch,
             timeout_ms,
@@ -255,11 +263,11 @@ impl Transaction {
     pub(super) fn rotated(
         &self,
         producer_id: i64,
-        last_epoch: i16,
+        last_epoch: ProducerEpoch,
         timeout_ms: i32,
         now: Millis,
     ) -> Self {
-        Self { producer_id, ..self.initialized(0, last_epoch, timeout_ms, now) }
+        Self { producer_id, ..self.initialized(ProducerEpoch(0), last_epoch, timeout_ms, now) }
     }
 
     /// Adds partitions to the transaction.
@@ -293,22 +301,23 @@ impl Transaction {
         now: Millis,
     ) -> Option<Self> {
         let bumps = client_version >= EPOCH_PER_TRANSACTION;
-        let bumped = |epoch: i16| match epoch.checked_add(i16::from(bumps)) {
-            None if !is_commit => Some(epoch),
-            next => next,
-        };
+        let bumped =
+            |epoch: ProducerEpoch| match epoch.0.checked_add(i16::from(bumps)).map(ProducerEpoch) {
+                None if !is_commit => Some(epoch),
+                next => next,
+            };
         // The producer that ends a prepared transaction continues with its own epoch.
         let (next_producer_id, next_producer_epoch) = if self.is_kept() {
             (self.next_producer_id, bumped(self.next_producer_epoch)?)
         } else {
-            (NO_ID, NO_EPOCH)
+            (NO_ID, ProducerEpoch::NONE)
         };
         Some(Self {
             previous_producer_id: self.producer_id,
             next_producer_id,
             next_producer_epoch,
             producer_epoch: bumped(self.producer_epoch)?,
-            last_epoch: if bumps { self.client().producer_epoch } else { self.last_epoch },
+            last_epoch: if bumps { self.client_epoch() } else { self.last_epoch },
             state: if is_commit { State::PrepareCommit } else { State::PrepareAbort },
             // If no transaction is open, the abort's start time is now.
             started_at: if self.state == State::Ongoing { self.started_at } else { now },
@@ -328,8 +337,8 @@ impl Transaction {
         if is_bumped {
             return aborted;
         }
-        let producer_epoch = self.producer_epoch.saturating_add(1);
-        Self { producer_epoch, last_epoch: NO_EPOCH, ..aborted }
+        let producer_epoch = checked_next(self.producer_epoch).unwrap_or(MAX_EPOCH);
+        Self { producer_epoch, last_epoch: ProducerEpoch::NONE, ..aborted }
     }
 
     /// Completes the transaction after all markers are written.
@@ -337,7 +346,7 @@ impl Transaction {
         let next = Self {
             previous_producer_id: self.producer_id,
             next_producer_id: NO_ID,
-            next_producer_epoch: NO_EPOCH,
+            next_producer_epoch: ProducerEpoch::NONE,
             state: match self.state {
                 State::PrepareCommit => State::CompleteCommit,
                 _ => State::CompleteAbort,
@@ -348,20 +357,26 @@ impl Transaction {
             ..self.clone()
         };
         let ProducerIdAndEpoch { producer_id, producer_epoch } = self.producer_once_completed();
-        Self { producer_id, producer_epoch, ..next }
+        Self { producer_id, producer_epoch: ProducerEpoch(producer_epoch), ..next }
     }
 
     /// Returns the producer ID and epoch that apply after the transaction completes.
     pub(super) fn producer_once_completed(&self) -> ProducerIdAndEpoch {
         match self.next_producer_id {
             NO_ID => self.producer(),
-            producer_id => {
-                ProducerIdAndEpoch { producer_id, producer_epoch: self.next_producer_epoch.max(0) }
-            }
+            producer_id => ProducerIdAndEpoch {
+                producer_id,
+                producer_epoch: self.next_producer_epoch.0.max(0),
+            },
         }
     }
 }
 
-pub(super) fn is_exhausted(epoch: i16) -> bool {
-    epoch >= i16::MAX - 1
+/// Returns the epoch after `epoch`, or `None` if it would overflow.
+pub(super) fn checked_next(epoch: ProducerEpoch) -> Option<ProducerEpoch> {
+    epoch.0.checked_add(1).map(ProducerEpoch)
+}
+
+pub(super) fn is_exhausted(epoch: ProducerEpoch) -> bool {
+    epoch >= MAX_USABLE_EPOCH
 }

@@ -1,6 +1,7 @@
 //! Tests of the lifecycle of a transactional ID.
 
 use bytes::Bytes;
+use ottla_ids::ProducerEpoch;
 use ottla_state_machine::Runner;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::ListTransactionsRequest;
@@ -47,7 +48,7 @@ fn abort_succeeds_without_a_free_epoch() {
             assert_eq!(harness.init(ID, None), Err(ErrorCode::ConcurrentTransactions));
         }
         let markers = harness.write_markers();
-        assert_eq!(markers[0].producer_epoch, i16::MAX);
+        assert_eq!(markers[0].producer_epoch, ProducerEpoch(i16::MAX));
         assert_eq!(markers[0].transaction_version, 0, "a log would want a newer epoch");
         let next = harness.init(ID, None).expect("another id");
         assert_ne!(next.producer_id, last.producer_id);
@@ -169,7 +170,7 @@ fn prepared_transaction_is_ended_by_the_restarted_producer() {
         harness.reload();
         let markers = harness.write_markers();
         assert_eq!(
-            (markers[0].producer_id, markers[0].producer_epoch),
+            (markers[0].producer_id, markers[0].producer_epoch.0),
             (first.producer_id, first.producer_epoch + 1)
         );
         assert_eq!((markers[0].is_commit, &markers[0].partitions), (is_commit, &topic(&[0, 1])));
@@ -218,7 +219,7 @@ fn prepared_transaction_gets_a_new_producer_id_when_epochs_are_used_up() {
         let next = harness.end(ID, client, 2, true).expect("it ends");
         harness.reload();
         let markers = harness.write_markers();
-        assert_eq!(markers[0].producer_epoch, first.producer_epoch + 1);
+        assert_eq!(markers[0].producer_epoch, ProducerEpoch(first.producer_epoch + 1));
         assert_ne!(next.producer_id, first.producer_id);
         assert_eq!(next.producer_epoch, if rotates { 1 } else { 0 });
         assert_eq!(harness.end(ID, client, 2, true), Ok(next), "{start}: asked again");
@@ -256,7 +257,7 @@ fn transactions_of_every_version_commit_and_abort() {
             assert_eq!(markers.len(), 1);
             assert_eq!(markers[0].partitions, topic(&[0, 1, 2]));
             assert_eq!(
-                (markers[0].is_commit, markers[0].producer_epoch),
+                (markers[0].is_commit, markers[0].producer_epoch.0),
                 (is_commit, next.producer_epoch)
             );
             assert_eq!(
@@ -360,7 +361,10 @@ fn new_producer_aborts_the_open_transaction() {
         assert_eq!(harness.init(ID, None), Err(ErrorCode::ConcurrentTransactions));
         assert_eq!(harness.state(ID), Some("PrepareAbort"));
         assert_eq!(harness.init(ID, None), Err(ErrorCode::ConcurrentTransactions));
-        assert_eq!(harness.write_markers()[0].producer_epoch, old.producer_epoch + 1);
+        assert_eq!(
+            harness.write_markers()[0].producer_epoch,
+            ProducerEpoch(old.producer_epoch + 1)
+        );
         let refused =
             if version == 2 { ErrorCode::InvalidTxnState } else { ErrorCode::ProducerFenced };
         assert_eq!(harness.end(ID, old, version, true), Err(refused));
@@ -390,7 +394,7 @@ fn exhausted_producer_gets_a_new_id() {
     assert!(fresh.producer_id != last.producer_id && fresh.producer_epoch == 0);
     harness.reload();
     let markers = harness.write_markers();
-    assert_eq!((markers[0].producer_id, markers[0].producer_epoch), (last.producer_id, i16::MAX));
+    assert_eq!((markers[0].producer_id, markers[0].producer_epoch.0), (last.producer_id, i16::MAX));
     assert_eq!(harness.end(ID, last, 2, true), Ok(fresh), "the answer was lost");
     assert_eq!(harness.add(ID, fresh, 2, &[0]), ErrorCode::None);
 
@@ -399,7 +403,7 @@ fn exhausted_producer_gets_a_new_id() {
     let last = exhausted(&mut harness);
     assert_eq!(harness.add(ID, last, 2, &[0]), ErrorCode::None);
     assert_eq!(harness.init(ID, None), Err(ErrorCode::ConcurrentTransactions));
-    assert_eq!(harness.write_markers()[0].producer_epoch, i16::MAX);
+    assert_eq!(harness.write_markers()[0].producer_epoch, ProducerEpoch(i16::MAX));
     let next = harness.init(ID, None).expect("the next epoch of another id");
     assert!(next.producer_id != last.producer_id && next.producer_epoch == 1);
 }

@@ -30,12 +30,12 @@ pub use queue::ExportQueue;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use ottla_coordinator_runtime::metrics::Families;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::BrokerValues;
 use ottla_metadata::config::client_metrics::{RequestedMetrics, Subscription};
+use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::PushTelemetryRequest;
 use ottla_wire::records::compression::decompress;
@@ -105,7 +105,7 @@ impl ClientMetrics {
     pub(crate) fn subscribe(
         &self,
         client: &Client,
-        now: Duration,
+        now: MonotonicTime,
     ) -> Result<Arc<RequestedMetrics>, ErrorCode> {
         let requested = self.instances.lock().subscribe(client, millis(now));
         requested.inspect_err(|code| self.count_refusal(*code))
@@ -116,7 +116,7 @@ impl ClientMetrics {
         &self,
         client: Client,
         request: &PushTelemetryRequest,
-        now: Duration,
+        now: MonotonicTime,
     ) -> Result<(), ErrorCode> {
         let admitted = self.instances.lock().admit(&client, request, millis(now));
         let admitted = admitted.inspect_err(|code| self.count_refusal(*code))?;
@@ -177,7 +177,7 @@ impl ClientMetrics {
     }
 
     /// Writes Kafka's `client-metrics` group and each client's values.
-    pub(crate) fn write(&self, metrics: &mut Families<'_>, now: Duration) -> fmt::Result {
+    pub(crate) fn write(&self, metrics: &mut Families<'_>, now: MonotonicTime) -> fmt::Result {
         const PREFIX: &str = "kafka_server_client_metrics_";
         let (count, shown) = self.instances.lock().snapshot(millis(now));
         let help = "Client instances that recently requested a subscription or pushed metrics";
@@ -206,6 +206,6 @@ impl ClientMetrics {
 }
 
 /// Converts to whole milliseconds, the precision at which Kafka and its clients compare intervals.
-fn millis(time: Duration) -> i64 {
-    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
+fn millis(time: MonotonicTime) -> i64 {
+    i64::try_from(time.0.as_millis()).unwrap_or(i64::MAX)
 }

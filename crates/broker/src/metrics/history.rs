@@ -9,6 +9,7 @@ use ottla_coordinator_runtime::metrics::Histogram;
 use ottla_metadata::config::server::ignored_keys;
 use ottla_replicas::Traffic;
 use ottla_security::quota::QuotaKey;
+use ottla_time::MonotonicTime;
 use ottla_wire::ApiKey;
 use ottla_wire::additions::{Certificate, NodeReport, Point, ThrottledClient};
 
@@ -40,12 +41,12 @@ pub(crate) struct History {
 #[derive(Debug)]
 struct Mark {
     /// Monotonic time.
-    at: Duration,
+    at: MonotonicTime,
     write_times: Histogram,
 }
 
 impl History {
-    pub(crate) fn new(now: Duration) -> Self {
+    pub(crate) fn new(now: MonotonicTime) -> Self {
         let mark = || Mark { at: now, write_times: Histogram::default() };
         Self { marks: [mark(), mark()], is_point_due: false, points: VecDeque::new() }
     }
@@ -108,7 +109,7 @@ impl Broker {
         let slow = write_times.quantile_since(&older.write_times, LATENCY_QUANTILE);
         Point {
             at_ms,
-            rates: traffic.over(self.monotonic().saturating_sub(older.at)),
+            rates: traffic.over(self.monotonic().duration_since(older.at)),
             slow_write_ms: 1000.0 * slow.as_secs_f64(),
             ..Point::default()
         }
@@ -156,18 +157,21 @@ mod tests {
 
     #[test]
     fn every_second_mark_adds_a_point_and_the_oldest_give_way() {
-        let mut history = History::new(Duration::ZERO);
+        let mut history = History::new(MonotonicTime::ZERO);
         let marks = 2 * (POINTS_MAX as u32 + 5);
         for number in 1..=marks {
             let point = Point { at_ms: number.into(), ..Point::default() };
             let point = history.is_point_due.then_some(point);
             history.mark(
-                Mark { at: MARK_INTERVAL * number, write_times: Histogram::default() },
+                Mark {
+                    at: MonotonicTime(MARK_INTERVAL * number),
+                    write_times: Histogram::default(),
+                },
                 point,
             );
         }
         assert_eq!(history.points.len(), POINTS_MAX);
         assert_eq!((history.points[0].at_ms, history.points[1].at_ms), (12, 14));
-        assert_eq!(history.marks[0].at, MARK_INTERVAL * (marks - 1));
+        assert_eq!(history.marks[0].at, MonotonicTime(MARK_INTERVAL * (marks - 1)));
     }
 }

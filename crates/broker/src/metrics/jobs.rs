@@ -1,5 +1,6 @@
 //! Converts failing background jobs to the form that is sent to clients and other nodes.
 
+use ottla_ids::NodeId;
 use ottla_supervision::{FailingJob, JobMonitor};
 use ottla_wire::additions::{JobFailure, JobFailures};
 
@@ -16,15 +17,15 @@ pub type ControllerJobs = Box<dyn Fn() -> Vec<JobFailure> + Send + Sync>;
 
 /// Returns the failing jobs of one node.
 #[must_use]
-pub fn job_failures(monitor: &JobMonitor, node_id: i32) -> JobFailures {
+pub fn job_failures(monitor: &JobMonitor, node_id: NodeId) -> JobFailures {
     let jobs = monitor.failing().into_iter().map(|job| describe(job, node_id));
     JobFailures { jobs: jobs.collect() }
 }
 
-fn describe(job: FailingJob, node_id: i32) -> JobFailure {
+fn describe(job: FailingJob, node_id: NodeId) -> JobFailure {
     let shorten = |name: &String| name[..name.floor_char_boundary(SUBJECT_BYTES_MAX)].to_owned();
     JobFailure {
-        node_id,
+        node_id: node_id.0,
         name: job.kind.name.to_owned(),
         summary: job.kind.summary.to_owned(),
         hint: job.kind.hint.to_owned(),
@@ -42,7 +43,8 @@ impl Broker {
     pub(crate) fn job_failures(&self) -> JobFailures {
         let mut failures = job_failures(self.replicas.jobs(), self.node_id);
         if let Some(of_controller) = self.controller_jobs.get() {
-            let of_others = of_controller().into_iter().filter(|job| job.node_id != self.node_id);
+            let of_others =
+                of_controller().into_iter().filter(|job| NodeId(job.node_id) != self.node_id);
             failures.jobs.extend(of_others);
         }
         failures

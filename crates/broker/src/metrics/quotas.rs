@@ -1,15 +1,19 @@
 //! Metrics for clients that have a quota, matching Kafka's `ClientQuotaManager`.
 
 use std::fmt;
-use std::time::Duration;
 
 use ottla_coordinator_runtime::metrics::Families;
 use ottla_security::quota::ClientReport;
+use ottla_time::MonotonicTime;
 
 use crate::quotas::Quotas;
 
 /// Writes the rates and throttle times of recently active clients.
-pub(crate) fn write(metrics: &mut Families<'_>, quotas: &Quotas, now: Duration) -> fmt::Result {
+pub(crate) fn write(
+    metrics: &mut Families<'_>,
+    quotas: &Quotas,
+    now: MonotonicTime,
+) -> fmt::Result {
     type Value = fn(&ClientReport) -> f64;
     let produced = ("Produce", quotas.produced_bytes.report(now));
     let fetched = ("Fetch", quotas.fetched_bytes.report(now));

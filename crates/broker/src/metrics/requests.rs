@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ottla_coordinator_runtime::metrics::{Families, Histogram};
+use ottla_time::MonotonicTime;
 use ottla_wire::ApiKey;
 use ottla_world::Clock;
 
@@ -139,7 +140,7 @@ impl<Counter: Deref<Target = Gauge>> Drop for InProgress<Counter> {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Spent {
     /// Monotonic time at which processing started.
-    begun: Duration,
+    begun: MonotonicTime,
     /// Processing time, excluding waits.
     local: Duration,
 }
@@ -161,14 +162,15 @@ impl Clone for WorkTime {
 
 impl WorkTime {
     /// Resumes timing at `now`, with `worked` already accumulated.
-    fn resume(&self, now: Duration, worked: Duration) {
+    fn resume(&self, now: MonotonicTime, worked: Duration) {
         let since = now.saturating_sub(worked);
-        self.since.store(u64::try_from(since.as_nanos()).unwrap_or(0), Ordering::Relaxed);
+        self.since.store(u64::try_from(since.0.as_nanos()).unwrap_or(0), Ordering::Relaxed);
     }
 
     /// Returns the processing time up to `now`. Valid only while the handler is running.
-    pub fn until(&self, now: Duration) -> Duration {
-        now.saturating_sub(Duration::from_nanos(self.since.load(Ordering::Relaxed)))
+    pub fn until(&self, now: MonotonicTime) -> Duration {
+        let since = Duration::from_nanos(self.since.load(Ordering::Relaxed));
+        now.duration_since(MonotonicTime(since))
     }
 }
 
@@ -182,7 +184,7 @@ impl RequestMetrics {
         mut answer: Pin<&mut impl Future<Output = Answer>>,
     ) -> Answer {
         let _in_progress = InProgress::among(&*self.in_progress);
-        let begun = clock.monotonic();
+        let begun = clock.monotonic_time();
         let mut local = Duration::ZERO;
         let mut polled = begun;
         work_time.resume(begun, local);
@@ -190,13 +192,13 @@ impl RequestMetrics {
             let woken = if local.is_zero() {
                 begun
             } else {
-                let woken = clock.monotonic();
+                let woken = clock.monotonic_time();
                 work_time.resume(woken, local);
                 woken
             };
             let state = answer.as_mut().poll(context);
-            polled = clock.monotonic();
-            local += polled.saturating_sub(woken).max(Duration::from_nanos(1));
+            polled = clock.monotonic_time();
+            local += polled.duration_since(woken).max(Duration::from_nanos(1));
             state
         })
         .await;
@@ -211,9 +213,15 @@ impl RequestMetrics {
     }
 
     /// Records a request that completed at `now`.
-    pub(crate) fn answered(&self, api: ApiKey, spent: Spent, now: Duration, outcome: &Outcome) {
+    pub(crate) fn answered(
+        &self,
+        api: ApiKey,
+        spent: Spent,
+        now: MonotonicTime,
+        outcome: &Outcome,
+    ) {
         let Some(meter) = self.meter(api.number()) else { return };
-        let total = now.saturating_sub(spent.begun);
+        let total = now.duration_since(spent.begun);
         meter.note(Phase::Total, total);
         meter.note(Phase::Local, spent.local.min(total));
         meter.note(Phase::Remote, total.saturating_sub(spent.local));
@@ -320,7 +328,7 @@ mod tests {
             clock.advance(Duration::from_millis(3));
             tokio::task::yield_now().await;
             clock.advance(Duration::from_millis(4));
-            assert_eq!(work_time.until(clock.monotonic()), Duration::from_millis(7));
+            assert_eq!(work_time.until(clock.monotonic_time()), Duration::from_millis(7));
             Answer::Now(Outcome::Silent)
         });
         let passing = async { clock.advance(Duration::from_millis(20)) };

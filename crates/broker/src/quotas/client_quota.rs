@@ -1,10 +1,10 @@
 //! Enforces one type of quota, tracking usage per client.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use ottla_metadata::MetadataImage;
 use ottla_security::quota::{ClientQuotas, ClientReport, Limits, QuotaKey};
+use ottla_time::MonotonicTime;
 use parking_lot::Mutex;
 
 use super::DelayMs;
@@ -40,13 +40,13 @@ impl ClientQuota {
     }
 
     /// Records usage for a request's client and returns the throttle time.
-    pub fn record(&self, context: &RequestContext, value: f64, now: Duration) -> DelayMs {
+    pub fn record(&self, context: &RequestContext, value: f64, now: MonotonicTime) -> DelayMs {
         let (user, client_id) = names(context);
         self.clients.lock().record(user, client_id, value, millis(now))
     }
 
     /// Reverses a previous `record`.
-    pub fn unrecord(&self, context: &RequestContext, value: f64, now: Duration) {
+    pub fn unrecord(&self, context: &RequestContext, value: f64, now: MonotonicTime) {
         let (user, client_id) = names(context);
         self.clients.lock().unrecord(user, client_id, value, millis(now));
     }
@@ -58,7 +58,7 @@ impl ClientQuota {
     }
 
     /// Returns the usage of recently active clients.
-    pub fn report(&self, now: Duration) -> Vec<ClientReport> {
+    pub fn report(&self, now: MonotonicTime) -> Vec<ClientReport> {
         if self.is_set() { self.clients.lock().report(millis(now)) } else { Vec::new() }
     }
 }
@@ -67,6 +67,6 @@ fn names(context: &RequestContext) -> (&str, &str) {
     (context.connection.principal.name(), context.client_id())
 }
 
-fn millis(now: Duration) -> i64 {
-    i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
+fn millis(now: MonotonicTime) -> i64 {
+    i64::try_from(now.0.as_millis()).unwrap_or(i64::MAX)
 }

@@ -77,7 +77,8 @@ fn of_unknown_topics(broker: &Broker, storage: &RemoteStorage) -> BTreeSet<Parti
     let Some(count) = current(broker).map(|topic| partition_count(&topic)) else {
         return BTreeSet::new();
     };
-    let (image, catalogue) = (broker.image(), storage.catalogue());
+    let image = broker.image();
+    let catalogue = storage.catalogue();
     let is_led_here = |partition: &PartitionId| {
         let listing = broker.replicas.get(METADATA_TOPIC, partition.metadata_partition(count));
         listing.is_some_and(|listing| listing.is_leader())
@@ -105,8 +106,8 @@ async fn gone(broker: &Broker, topic_ids: BTreeSet<Uuid>) -> Result<BTreeSet<Uui
     let topic =
         |topic_id| TopicData { topic_id, partitions: partitions.clone(), ..Default::default() };
     let request = AlterPartitionRequest {
-        broker_id: broker.node_id,
-        broker_epoch: broker.image().broker(broker.node_id).map_or(-1, |own| own.epoch),
+        broker_id: broker.node_id.0,
+        broker_epoch: broker.image().broker(broker.node_id).map_or(-1, |own| own.epoch.0),
         topics: topic_ids.into_iter().map(topic).collect(),
         ..Default::default()
     };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::tiering;
 use ottla_metadata::{MetadataImage, ResourceType, TopicImage};
 use ottla_replicas::timestamp;
@@ -128,8 +129,8 @@ fn has_tiered_topics(image: &MetadataImage) -> bool {
     configs.any(|(resource, own)| resource.kind == ResourceType::Topic && tiering::is_enabled(own))
 }
 
-fn by_leader(topic: &TopicImage) -> BTreeMap<i32, Vec<Led>> {
-    let mut led: BTreeMap<i32, Vec<Led>> = BTreeMap::new();
+fn by_leader(topic: &TopicImage) -> BTreeMap<NodeId, Vec<Led>> {
+    let mut led: BTreeMap<NodeId, Vec<Led>> = BTreeMap::new();
     for (index, partition) in &topic.partitions {
         led.entry(partition.leader)
             .or_default()
@@ -139,8 +140,8 @@ fn by_leader(topic: &TopicImage) -> BTreeMap<i32, Vec<Led>> {
 }
 
 /// Returns the job monitor subject for one leader's partitions.
-fn subject(leader: i32) -> String {
-    if leader < 0 {
+fn subject(leader: NodeId) -> String {
+    if !leader.is_valid() {
         "partitions without a leader".to_owned()
     } else {
         format!("partitions on broker {leader}")
@@ -152,7 +153,7 @@ struct Follower {
     broker: Arc<Broker>,
     progress: Arc<Progress>,
     job: Arc<Job>,
-    leader: i32,
+    leader: NodeId,
     partition_count: i32,
 }
 
@@ -174,7 +175,7 @@ impl Follower {
             self.job.failed(&subject, code.name());
             if streak.has_lasted() {
                 tracing::warn!(
-                    leader = self.leader,
+                    leader = self.leader.0,
                     code = code.name(),
                     "cannot read {METADATA_TOPIC}: tiered partitions are waiting for it"
                 );

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::{EpochEnd, Isolation};
 use ottla_replicas::{Fetch, OffsetQuery, PartitionRequest, Until, Waiter};
 use ottla_tiered::METADATA_TOPIC;
@@ -33,7 +34,7 @@ const FETCH_VERSIONS: RangeInclusive<i16> = 12..=12;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Led {
     pub index: i32,
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
 }
 
 /// The fetch result for one partition.
@@ -48,11 +49,11 @@ pub(super) enum Found {
 #[derive(Clone, Copy)]
 pub(super) struct Leader<'a> {
     broker: &'a Broker,
-    id: i32,
+    id: NodeId,
 }
 
 impl<'a> Leader<'a> {
-    pub fn new(broker: &'a Broker, id: i32) -> Self {
+    pub fn new(broker: &'a Broker, id: NodeId) -> Self {
         Self { broker, id }
     }
 
@@ -71,7 +72,7 @@ impl<'a> Leader<'a> {
         }
         let partitions = vec![ListOffsetsPartition {
             partition_index: partition.index,
-            current_leader_epoch: partition.leader_epoch,
+            current_leader_epoch: partition.leader_epoch.0,
             timestamp,
             ..Default::default()
         }];
@@ -132,11 +133,11 @@ impl<'a> Leader<'a> {
             log_start_offset: -1,
             bytes_max: PARTITION_BYTES_MAX,
             current_leader_epoch: Some(led.leader_epoch),
-            last_fetched_epoch: (position.last_epoch >= 0).then_some(position.last_epoch),
+            last_fetched_epoch: position.last_epoch.is_valid().then_some(position.last_epoch),
         };
         let fetch = Fetch {
             replica: None,
-            replica_epoch: -1,
+            replica_epoch: BrokerEpoch::NONE,
             only_from_leader: true,
             isolation: Isolation::HighWatermark,
             bytes_left: usize::MAX,
@@ -163,10 +164,10 @@ impl<'a> Leader<'a> {
             .broker
             .replicas
             .broker_connections()
-            .filter(|_| self.id >= 0)
+            .filter(|_| self.id.is_valid())
             .ok_or(ErrorCode::LeaderNotAvailable)?;
         let failed = |error: &dyn std::fmt::Display| {
-            tracing::debug!(broker = self.id, %error, "a leader of {METADATA_TOPIC} is not responding");
+            tracing::debug!(broker = self.id.0, %error, "a leader of {METADATA_TOPIC} is not responding");
             ErrorCode::NetworkException
         };
         let connection =
@@ -179,9 +180,9 @@ impl<'a> Leader<'a> {
 fn fetch_request(asked: &[(Led, Position)]) -> FetchRequest {
     let partitions = asked.iter().map(|(led, position)| FetchPartition {
         partition: led.index,
-        current_leader_epoch: led.leader_epoch,
+        current_leader_epoch: led.leader_epoch.0,
         fetch_offset: position.offset,
-        last_fetched_epoch: position.last_epoch,
+        last_fetched_epoch: position.last_epoch.0,
         partition_max_bytes: PARTITION_BYTES_MAX,
         ..Default::default()
     });
@@ -201,7 +202,10 @@ fn found_in(answer: &PartitionData) -> Result<Found, ErrorCode> {
     succeeded(answer.error_code)?;
     let end = &answer.diverging_epoch;
     if end.end_offset >= 0 {
-        return Ok(Found::Diverged(Position { offset: end.end_offset, last_epoch: end.epoch }));
+        return Ok(Found::Diverged(Position {
+            offset: end.end_offset,
+            last_epoch: LeaderEpoch(end.epoch),
+        }));
     }
     Ok(Found::Batches(
         answer.records.as_ref().and_then(Records::bytes).cloned().unwrap_or_default(),

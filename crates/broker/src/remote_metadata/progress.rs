@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_tiered::{Catalogue, Event, METADATA_TOPIC};
 use ottla_wire::Uuid;
 use ottla_wire::records::{Batch, BatchError, Batches, Record};
@@ -18,12 +19,12 @@ const UNPACKED_BYTES_MAX: usize = 64 << 20;
 pub(super) struct Position {
     pub offset: i64,
     /// Leader epoch of the last event, or −1 if none has been read.
-    pub last_epoch: i32,
+    pub last_epoch: LeaderEpoch,
 }
 
 impl Position {
     pub const fn at(offset: i64) -> Self {
-        Self { offset, last_epoch: -1 }
+        Self { offset, last_epoch: LeaderEpoch::NONE }
     }
 }
 
@@ -99,7 +100,7 @@ impl Progress {
                 }
                 let position = Position {
                     offset: batch.next_offset(),
-                    last_epoch: batch.partition_leader_epoch,
+                    last_epoch: LeaderEpoch(batch.partition_leader_epoch),
                 };
                 positions.by_partition.insert(partition, position);
             });

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
+use ottla_ids::LeaderEpoch;
 use ottla_tiered::{Event, METADATA_TOPIC};
 use ottla_wire::Uuid;
 use ottla_wire::records::{BatchBuilder, BatchOptions, Batches};
@@ -120,7 +121,7 @@ fn encode(positions: &Positions, events: &[Event]) -> Result<Vec<u8>, Failure> {
     for (partition, position) in &positions.by_partition {
         value.put_i32(*partition);
         value.put_i64(position.offset);
-        value.put_i32(position.last_epoch);
+        value.put_i32(position.last_epoch.0);
     }
     let mut last = BatchBuilder::new(BatchOptions::default());
     last.append(0, Some(positions.topic_id.as_bytes()), Some(&value), &[])?;
@@ -143,8 +144,10 @@ fn decode(bytes: Bytes) -> Result<(Positions, Vec<Event>), Failure> {
             };
             while value.has_remaining() {
                 let partition = value.try_get_i32()?;
-                let position =
-                    Position { offset: value.try_get_i64()?, last_epoch: value.try_get_i32()? };
+                let position = Position {
+                    offset: value.try_get_i64()?,
+                    last_epoch: LeaderEpoch(value.try_get_i32()?),
+                };
                 positions.by_partition.insert(partition, position);
             }
             return Ok((positions, events));
@@ -155,6 +158,7 @@ fn decode(bytes: Bytes) -> Result<(Positions, Vec<Event>), Failure> {
 
 #[cfg(test)]
 mod tests {
+    use ottla_ids::{LeaderEpoch, NodeId};
     use ottla_tiered::{Change, PartitionId, RemoteSegment, SegmentState, Writer};
     use ottla_world::memory::MemoryDisk;
 
@@ -167,7 +171,7 @@ mod tests {
     }
 
     /// Returns a segment's events up to the state `last`.
-    fn events(number: u8, last: SegmentState, leader_epoch: i32) -> Vec<Event> {
+    fn events(number: u8, last: SegmentState, leader_epoch: LeaderEpoch) -> Vec<Event> {
         use SegmentState::{CopyFinished, DeleteFinished, DeleteStarted};
         let segment_id = Uuid::from_bytes([number; 16]);
         let offset = i64::from(number);
@@ -189,7 +193,7 @@ mod tests {
         let writer = Some(Writer { leader_epoch, spares_finished: false });
         let event = |(timestamp_ms, change)| Event {
             partition: partition(),
-            broker_id: 1,
+            broker_id: NodeId(1),
             timestamp_ms,
             change,
             writer,
@@ -221,13 +225,13 @@ mod tests {
         let first = started(&disk, TOPIC_ID).await;
         for (number, state) in (1..).zip([CopyStarted, CopyFinished, DeleteStarted, DeleteFinished])
         {
-            append(&first.progress, &events(number, state, 5));
+            append(&first.progress, &events(number, state, LeaderEpoch(5)));
         }
         first.write_if_behind().await;
         let second = started(&disk, TOPIC_ID).await;
         assert_eq!(second.progress.snapshot(), first.progress.snapshot());
         // A deletion by a deposed leader is still ignored.
-        append(&second.progress, &events(2, DeleteStarted, 4)[2..]);
+        append(&second.progress, &events(2, DeleteStarted, LeaderEpoch(4))[2..]);
         let segments = second.progress.catalogue.segments(&partition());
         let states: Vec<SegmentState> = segments.into_iter().map(|(_, state)| state).collect();
         assert_eq!(states, [CopyStarted, CopyFinished, DeleteStarted]);
@@ -239,7 +243,8 @@ mod tests {
     fn snapshot_that_is_cut_or_damaged_is_refused() {
         let positions =
             Positions { topic_id: TOPIC_ID, by_partition: [(3, Position::at(2))].into() };
-        let bytes = encode(&positions, &events(1, SegmentState::CopyFinished, 0)).expect("encoded");
+        let bytes = encode(&positions, &events(1, SegmentState::CopyFinished, LeaderEpoch(0)))
+            .expect("encoded");
         assert!(decode(bytes.clone().into()).is_ok());
         for length in 0..bytes.len() {
             assert!(decode(Bytes::copy_from_slice(&bytes[..length])).is_err(), "{length}");

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use ottla_ids::NodeId;
 use ottla_replicas::timestamp;
 use ottla_tiered::{Event, METADATA_TOPIC, MetadataError, MetadataLog, PartitionId};
+use ottla_time::ExponentialBackoff;
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 use ottla_wire::{ErrorCode, Uuid};
 use tokio::time::Instant;
@@ -46,7 +48,7 @@ pub(super) struct MetadataTopic {
 /// The metadata partition that holds the events of one tiered partition.
 struct MetadataPartition {
     topic_id: Uuid,
-    leader: i32,
+    leader: NodeId,
     partition: Led,
 }
 
@@ -117,14 +119,13 @@ where
     F: Future<Output = Result<T, ErrorCode>>,
 {
     let deadline = Instant::now() + RETRY_TIME;
-    let mut pause = FIRST_PAUSE;
+    let mut backoff = ExponentialBackoff::new(FIRST_PAUSE, PAUSE_MAX);
     loop {
         match attempt().await {
             Ok(done) => return Ok(done),
             Err(code) if code.is_retriable() && Instant::now() < deadline => {}
             Err(code) => return Err(MetadataError(format!("{}: {}", code.name(), code.message()))),
         }
-        tokio::time::sleep(pause).await;
-        pause = PAUSE_MAX.min(pause * 2);
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use ottla_group_coordinator::{Body, Caller, Request, Response, VisibleTopics};
 use ottla_security::Principal;
 use ottla_security::acl::Operation;
+use ottla_time::MonotonicTime;
 use ottla_wire::{ApiKey, ErrorCode};
 
 use crate::broker::Broker;
@@ -86,20 +87,20 @@ pub struct Mute {
 
 impl Mute {
     /// Mutes the connection until at least `until`.
-    pub fn extend(&self, until: Duration) {
-        let until = u64::try_from(until.as_nanos()).unwrap_or(u64::MAX);
+    pub fn extend(&self, until: MonotonicTime) {
+        let until = u64::try_from(until.0.as_nanos()).unwrap_or(u64::MAX);
         self.until.fetch_max(until, Ordering::Relaxed);
     }
 
     /// Returns the remaining mute time, if any. Calls `now` only if the connection has ever been
     /// muted.
     #[must_use]
-    pub fn left(&self, now: impl FnOnce() -> Duration) -> Option<Duration> {
+    pub fn left(&self, now: impl FnOnce() -> MonotonicTime) -> Option<Duration> {
         let until = match self.until.load(Ordering::Relaxed) {
             0 => return None,
-            until => Duration::from_nanos(until),
+            until => MonotonicTime(Duration::from_nanos(until)),
         };
-        until.checked_sub(now()).filter(|left| !left.is_zero())
+        Some(until.duration_since(now())).filter(|left| !left.is_zero())
     }
 }
 
@@ -180,9 +181,9 @@ mod tests {
         let mute = Mute::default();
         assert_eq!(mute.left(|| panic!("nobody asks for the time")), None);
         let seconds = Duration::from_secs;
-        mute.extend(seconds(7));
-        mute.clone().extend(seconds(5));
-        assert_eq!(mute.left(|| seconds(4)), Some(seconds(3)));
-        assert_eq!(mute.left(|| seconds(7)), None);
+        mute.extend(MonotonicTime(seconds(7)));
+        mute.clone().extend(MonotonicTime(seconds(5)));
+        assert_eq!(mute.left(|| MonotonicTime(seconds(4))), Some(seconds(3)));
+        assert_eq!(mute.left(|| MonotonicTime(seconds(7))), None);
     }
 }

@@ -2,11 +2,12 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
+use ottla_ids::BrokerEpoch;
 use ottla_log::{AbortedTransaction, FileSlice, Isolation, SliceBatch};
 use ottla_replicas::{Fetch, Fetched, PartitionRequest, Tier};
 use ottla_share_partition::{Acquisition, LogBatch, SharePartition};
+use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 
 use super::keys::read_keys;
@@ -41,7 +42,7 @@ pub(super) fn acquire(
     records: &mut SharePartition,
     isolation: Isolation,
     fetch: &ShareFetch,
-    now: Duration,
+    now: MonotonicTime,
 ) -> Result<Option<AcquiredRecords>, ErrorCode> {
     for _ in 0..READS_MAX {
         let has_new_keys = read_keys(leader, records, isolation)?;
@@ -121,7 +122,7 @@ pub(super) fn read(
     };
     let fetch = Fetch {
         replica: None,
-        replica_epoch: -1,
+        replica_epoch: BrokerEpoch::NONE,
         only_from_leader: true,
         isolation,
         bytes_left: bytes_max,

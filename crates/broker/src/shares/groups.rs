@@ -7,17 +7,18 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::ShareGroupConfig;
 use ottla_metadata::{Changes, MetadataImage, ResourceType};
 use ottla_replicas::Partition;
 use ottla_share_partition::{AcknowledgeType, Acknowledgement};
 use ottla_supervision::panics::CriticalMutex;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 use parking_lot::Mutex;
 
 use super::keeper::Keeper;
 use super::leader::{LeaderParts, SavedBackoffs, SessionEnd, ShareLeader};
-use super::sessions::{Member, OpenedSession, PartitionId, SessionRequest, Sessions};
+use super::sessions::{Member, OpenedSession, SessionRequest, Sessions};
 use super::terms::{Term, Terms};
 use crate::broker::Broker;
 
@@ -46,12 +47,12 @@ struct Registry {
     groups: HashMap<Arc<str>, Group>,
     /// Retry backoffs of groups that have no members. A record that crashed the only member must
     /// not be redelivered immediately.
-    pauses: HashMap<(Arc<str>, PartitionId), SavedBackoffs>,
+    pauses: HashMap<(Arc<str>, TopicIdPartition), SavedBackoffs>,
 }
 
 #[derive(Debug, Default)]
 struct Group {
-    leaders: HashMap<PartitionId, Arc<ShareLeader>>,
+    leaders: HashMap<TopicIdPartition, Arc<ShareLeader>>,
     /// The cached configuration and the metadata offset that it was read at.
     config: Option<(i64, Arc<ShareGroupConfig>)>,
 }
@@ -100,7 +101,7 @@ impl ShareGroups {
     }
 
     /// Closes the share partitions that this broker no longer leads.
-    fn leadership_changed(&self, node_id: i32, changes: &Changes, image: &MetadataImage) {
+    fn leadership_changed(&self, node_id: NodeId, changes: &Changes, image: &MetadataImage) {
         self.terms.lock().update(node_id, changes, image);
         if !self.is_used.load(Ordering::Relaxed) {
             return;
@@ -111,7 +112,7 @@ impl ShareGroups {
     }
 
     /// Returns a share partition if an earlier fetch has created it.
-    pub fn find(&self, group_id: &str, id: PartitionId) -> Option<Arc<ShareLeader>> {
+    pub fn find(&self, group_id: &str, id: TopicIdPartition) -> Option<Arc<ShareLeader>> {
         self.registry.lock().groups.get(group_id)?.leaders.get(&id).map(Arc::clone)
     }
 
@@ -275,7 +276,7 @@ impl Broker {
         if broker_id != self.node_id || partition.is_withheld() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let id = (topic_id, partition.index());
+        let id = TopicIdPartition::new(topic_id, partition.index());
         // Check outside the registry lock, so that a share partition that is reading from disk does
         // not block the others.
         let known = self.share_groups.find(group_id, id);

@@ -67,7 +67,7 @@ impl Keeper {
                 Err(LoadError::Coordinator(code)) => code,
             };
             let topic = leader.partition().topic();
-            let partition = leader.id().1;
+            let partition = leader.id().partition;
             let group = leader.group_id();
             tracing::warn!(%topic, partition, %group, code = code.name(), "cannot load a share partition");
             let is_wanted =

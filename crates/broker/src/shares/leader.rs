@@ -14,6 +14,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{FileSlice, Isolation};
 use ottla_metadata::config::ShareGroupConfig;
 use ottla_replicas::{Partition, Waiters};
@@ -22,12 +23,12 @@ use ottla_share_partition::{
     Write,
 };
 use ottla_supervision::panics::CriticalMutex;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_time::MonotonicTime;
+use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use super::acquire::acquire;
-use super::sessions::PartitionId;
 use super::state_store::ReadState;
 
 /// Interval after which a fetch triggers another check of the persisted state. The fetch does not
@@ -39,7 +40,7 @@ pub(super) struct LeaderParts {
     pub group_id: Arc<str>,
     pub topic_id: Uuid,
     pub partition: Arc<Partition>,
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     pub config: Arc<ShareGroupConfig>,
 }
 
@@ -49,7 +50,7 @@ pub(crate) struct ShareLeader {
     group_id: Arc<str>,
     topic_id: Uuid,
     partition: Arc<Partition>,
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     phase: CriticalMutex<Phase>,
     /// Fetches waiting for records to be released or for room in the in-flight window.
     waiters: Arc<Waiters>,
@@ -83,7 +84,7 @@ struct Active {
     /// the length.
     waiting: Vec<Waiting>,
     /// When the keeper next wakes up, if it has a timer set.
-    sleeps_until: Option<Duration>,
+    sleeps_until: Option<MonotonicTime>,
     /// Set when a member leaves, and cleared by the next fetch.
     may_be_unused: bool,
 }
@@ -197,16 +198,21 @@ impl ShareLeader {
     }
 
     /// Returns the topic ID and the partition index.
-    pub fn id(&self) -> PartitionId {
-        (self.topic_id, self.partition.index())
+    pub fn id(&self) -> TopicIdPartition {
+        TopicIdPartition::new(self.topic_id, self.partition.index())
     }
 
     pub fn partition(&self) -> &Arc<Partition> {
         &self.partition
     }
 
-    pub fn leader_epoch(&self) -> i32 {
+    pub fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
+    }
+
+    /// Returns the time on this share partition's own clock, which starts when it is created.
+    fn now(&self) -> MonotonicTime {
+        MonotonicTime(self.since.elapsed())
     }
 
     /// Returns the fetches waiting on this share partition.
@@ -215,13 +221,13 @@ impl ShareLeader {
     }
 
     /// Returns true if `node_id` still leads the partition in this leader epoch.
-    pub fn is_led_by(&self, node_id: i32) -> bool {
+    pub fn is_led_by(&self, node_id: NodeId) -> bool {
         self.partition.leader() == (node_id, self.leader_epoch)
             && self.partition.log_offsets().is_ok()
     }
 
     /// Returns true if this instance belongs to `leader_epoch` and is not closed.
-    pub fn leads_in(&self, leader_epoch: i32) -> bool {
+    pub fn leads_in(&self, leader_epoch: LeaderEpoch) -> bool {
         self.leader_epoch == leader_epoch && !matches!(*self.phase.lock(), Phase::Ended(_))
     }
 
@@ -253,7 +259,7 @@ impl ShareLeader {
     pub(super) fn loaded(&self, state_epoch: i32, read_at: Instant, beginning: InitialState) {
         let mut phase = self.phase.lock();
         let Phase::Loading(config) = &*phase else { return };
-        let now = self.since.elapsed();
+        let now = self.now();
         let records = match beginning {
             InitialState::At(offset) => SharePartition::begin(offset, limits(config)),
             InitialState::Stored { window, pauses, takeover } => {
@@ -306,7 +312,7 @@ impl ShareLeader {
         if active.records.has_unstored_changes() || active.records.has_locks() {
             return None;
         }
-        let pauses = active.records.pauses(self.since.elapsed());
+        let pauses = active.records.pauses(self.now());
         let left = SavedBackoffs { state_epoch: active.state_epoch, ended: Instant::now(), pauses };
         *phase = Phase::Ended(ErrorCode::NotLeaderOrFollower);
         Some(left)
@@ -332,7 +338,7 @@ impl ShareLeader {
             return Ok(None);
         }
         let isolation = isolation(&active.config);
-        let found = acquire(self, &mut active.records, isolation, fetch, self.since.elapsed());
+        let found = acquire(self, &mut active.records, isolation, fetch, self.now());
         let next = active.records.next_timeout();
         let is_sooner =
             next.is_some_and(|next| active.sleeps_until.is_none_or(|until| next < until));
@@ -369,7 +375,7 @@ impl ShareLeader {
             Phase::Active(active) => active,
             Phase::Ended(code) => return Acknowledged::Failed(*code),
         };
-        match active.records.acknowledge(member_id, given, self.since.elapsed()) {
+        match active.records.acknowledge(member_id, given, self.now()) {
             Err(refusal) => Acknowledged::Refused(refusal),
             Ok(None) => Acknowledged::Now,
             Ok(Some(write)) => {
@@ -386,7 +392,7 @@ impl ShareLeader {
         let is_released = match &mut *self.phase.lock() {
             Phase::Active(active) => {
                 active.may_be_unused = true;
-                let now = self.since.elapsed();
+                let now = self.now();
                 match end {
                     SessionEnd::Closed => active.records.release(member_id, now),
                     SessionEnd::Disconnected => active.records.disconnect(member_id, now),
@@ -421,9 +427,9 @@ impl ShareLeader {
     pub(super) fn expire_locks(&self) -> Option<Instant> {
         let mut phase = self.phase.lock();
         let Phase::Active(active) = &mut *phase else { return None };
-        let has_expired = active.records.expire(self.since.elapsed());
+        let has_expired = active.records.expire(self.now());
         active.sleeps_until = active.records.next_timeout();
-        let until = active.sleeps_until.map(|until| self.since + until);
+        let until = active.sleeps_until.map(|until| self.since + until.0);
         drop(phase);
         if has_expired {
             self.waiters.changed();
@@ -460,7 +466,7 @@ impl ShareLeader {
         let ended: Vec<Waiting> = {
             let mut phase = self.phase.lock();
             let Phase::Active(active) = &mut *phase else { return };
-            active.records.written(write, outcome.is_ok(), self.since.elapsed());
+            active.records.written(write, outcome.is_ok(), self.now());
             if active.records.given_up().next().is_some() {
                 self.has_given_up.notify_one();
             }

@@ -10,6 +10,7 @@
 //! state is loaded. The loader instead looks up the end offset of the leader epoch in which the
 //! state was last loaded, since the state cannot refer to any later record.
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::Isolation;
 use ottla_metadata::config::{ShareGroupConfig, ShareOffsetReset};
 use ottla_replicas::{OffsetQuery, timestamp};
@@ -35,7 +36,7 @@ pub(super) struct Loader<'a> {
     keeper: &'a Keeper,
     /// The leader epoch in which the state was previously loaded. It is fetched only once, because
     /// reading the state overwrites it.
-    last_leader_epoch: Option<i32>,
+    last_leader_epoch: Option<LeaderEpoch>,
 }
 
 impl<'a> Loader<'a> {
@@ -47,7 +48,7 @@ impl<'a> Loader<'a> {
     pub async fn load(&mut self) -> Result<(), LoadError> {
         let Keeper { leader, groups, clock, .. } = self.keeper;
         let store = self.keeper.store();
-        if leader.leader_epoch() > 0 && self.last_leader_epoch.is_none() {
+        if leader.leader_epoch() > LeaderEpoch(0) && self.last_leader_epoch.is_none() {
             let epoch = store.last_leader_epoch().await.map_err(LoadError::Coordinator)?;
             self.last_leader_epoch = Some(epoch);
         }
@@ -65,7 +66,7 @@ impl<'a> Loader<'a> {
                 takeover: self.takeover().map_err(LoadError::Partition)?,
             }
         };
-        if leader.leader_epoch() > 0 {
+        if leader.leader_epoch() > LeaderEpoch(0) {
             groups.in_term(leader, |term| term.add_load(leader.group_id()));
         }
         leader.loaded(state_epoch, read_at, beginning);
@@ -89,7 +90,7 @@ impl<'a> Loader<'a> {
         let initialized = self.keeper.store().initialize(state_epoch, start_offset).await;
         initialized.map_err(LoadError::Coordinator)?;
         tracing::warn!(
-            group = %leader.group_id(), topic = %leader.partition().topic(), partition = leader.id().1,
+            group = %leader.group_id(), topic = %leader.partition().topic(), partition = leader.id().partition,
             "the share group had reached offset {stored_end}, but the log was truncated to \
              offset {known_end}: the group continues at offset {start_offset}"
         );
@@ -101,10 +102,12 @@ impl<'a> Loader<'a> {
         let Keeper { leader, groups, .. } = self.keeper;
         let was_loaded = || groups.in_term(leader, |term| term.may_have_loaded(leader.group_id()));
         let last_epoch = match self.last_leader_epoch {
-            Some(epoch) if epoch > 0 => epoch,
+            Some(epoch) if epoch > LeaderEpoch(0) => epoch,
             // An offset reset in any later epoch also sets the epoch to 0. But only leaders write
             // state batches, and this leader has written none, so they are from an earlier epoch.
-            Some(_) if !stored.batches.is_empty() && !was_loaded() => leader.leader_epoch() - 1,
+            Some(_) if !stored.batches.is_empty() && !was_loaded() => {
+                LeaderEpoch(leader.leader_epoch().0 - 1)
+            }
             _ => leader.leader_epoch(),
         };
         epoch_end(leader, last_epoch)
@@ -114,16 +117,16 @@ impl<'a> Loader<'a> {
     /// is the partition's first leader.
     fn takeover(&self) -> Result<Option<(i64, Instant)>, ErrorCode> {
         let Keeper { leader, groups, .. } = self.keeper;
-        if leader.leader_epoch() <= 0 {
+        if leader.leader_epoch() <= LeaderEpoch(0) {
             return Ok(None);
         }
-        let end = epoch_end(leader, leader.leader_epoch() - 1)?;
+        let end = epoch_end(leader, LeaderEpoch(leader.leader_epoch().0 - 1))?;
         Ok(Some((end, groups.in_term(leader, |term| term.since))))
     }
 }
 
 /// Returns the offset after the last record written in or before `leader_epoch`.
-fn epoch_end(leader: &ShareLeader, leader_epoch: i32) -> Result<i64, ErrorCode> {
+fn epoch_end(leader: &ShareLeader, leader_epoch: LeaderEpoch) -> Result<i64, ErrorCode> {
     match leader.partition().epoch_end(Some(leader.leader_epoch()), leader_epoch)? {
         Some(end) => Ok(end.end_offset),
         None => Ok(leader.partition().log_offsets()?.log_end),

@@ -32,4 +32,4 @@ pub(crate) use dead_letters::DeadLetterWriter;
 pub(crate) use groups::ShareGroups;
 pub(crate) use leader::{Acknowledged, AcquiredRecords, ShareFetch, ShareLeader};
 pub(crate) use persister::{Persister, PersisterParts};
-pub(crate) use sessions::{FINAL_EPOCH, Member, OpenedSession, PartitionId, SessionRequest};
+pub(crate) use sessions::{FINAL_EPOCH, Member, OpenedSession, SessionRequest};

@@ -13,6 +13,7 @@ use futures_util::future::join_all;
 use ottla_coordinator_runtime::{
     GatheredRequest, GatheredRequests, ShareCoordinators, partition_for,
 };
+use ottla_ids::NodeId;
 use ottla_replicas::ReplicaManager;
 use ottla_share_coordinator::{PartitionKey, StateRequest};
 use ottla_wire::messages::{
@@ -24,7 +25,7 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, Uuid};
 use ottla_world::Random;
 
-use super::retries::Retries;
+use super::retries;
 use crate::forward::Requester;
 use crate::internal_topics::{SHARE_STATE_TOPIC, TopicCreator};
 
@@ -34,7 +35,7 @@ const CONNECTIONS: [&str; 4] = ["share state 0", "share state 1", "share state 2
 
 /// The inputs for creating a [`Persister`].
 pub(crate) struct PersisterParts {
-    pub node_id: i32,
+    pub node_id: NodeId,
     pub replicas: Arc<ReplicaManager>,
     /// The coordinators of this broker.
     pub coordinators: Arc<ShareCoordinators>,
@@ -148,7 +149,7 @@ impl Persister {
             })
             .collect();
         let mut outcomes: Vec<Option<(Uuid, R::Outcome)>> = vec![None; waiting.len()];
-        let mut retries = Retries::default();
+        let mut backoff = retries::BACKOFF;
         loop {
             self.parts.topics.create_missing(SHARE_STATE_TOPIC, Requester::BROKER).await;
             let answers = waiting.iter().map(|asked| self.ask_once(others, asked));
@@ -160,9 +161,10 @@ impl Persister {
                     .as_ref()
                     .is_some_and(|(_, outcome)| is_retriable(R::code(outcome)))
             });
-            if waiting.is_empty() || !retries.pause(self.parts.random.as_ref()).await {
+            if waiting.is_empty() || backoff.failures() == retries::PAUSES_MAX {
                 break;
             }
+            retries::pause(&mut backoff, self.parts.random.as_ref()).await;
         }
         R::response(outcomes.into_iter().flatten().collect())
     }
@@ -190,12 +192,12 @@ impl Persister {
     }
 
     /// Returns the broker that coordinates a share partition, according to the local metadata.
-    fn coordinator_of(&self, key: &PartitionKey) -> Option<i32> {
+    fn coordinator_of(&self, key: &PartitionKey) -> Option<NodeId> {
         let image = self.parts.topics.image.load();
         let topic = image.topics.by_name(SHARE_STATE_TOPIC)?;
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let leader = topic.partition(partition_for(&key.to_string(), count))?.leader;
-        (leader >= 0).then_some(leader)
+        leader.is_valid().then_some(leader)
     }
 }
 

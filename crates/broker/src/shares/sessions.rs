@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use indexmap::IndexSet;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
 
 /// Epoch of the request that opens a session.
@@ -16,9 +16,6 @@ pub(crate) const FIRST_EPOCH: i32 = 0;
 
 /// Epoch of the request that closes a session.
 pub(crate) const FINAL_EPOCH: i32 = -1;
-
-/// A topic ID and a partition index.
-pub(crate) type PartitionId = (Uuid, i32);
 
 /// A member of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -32,8 +29,8 @@ pub(crate) struct Member {
 pub(crate) struct SessionRequest {
     pub epoch: i32,
     pub connection: u64,
-    pub added: Vec<PartitionId>,
-    pub forgotten: Vec<PartitionId>,
+    pub added: Vec<TopicIdPartition>,
+    pub forgotten: Vec<TopicIdPartition>,
     pub acknowledges: bool,
 }
 
@@ -41,7 +38,7 @@ pub(crate) struct SessionRequest {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct OpenedSession {
     /// The partitions to fetch, in the order to use for this request.
-    pub partitions: Vec<PartitionId>,
+    pub partitions: Vec<TopicIdPartition>,
     /// Whether this request opened the session, in which case the response lists every partition.
     pub is_new: bool,
     pub opened_at: Instant,
@@ -54,7 +51,7 @@ struct Session {
     connection: u64,
     opened_at: Instant,
     /// In the order in which they were added.
-    partitions: IndexSet<PartitionId>,
+    partitions: IndexSet<TopicIdPartition>,
 }
 
 /// The sessions on this broker.
@@ -95,7 +92,8 @@ impl Sessions {
                 session.partitions.extend(added);
                 // Rotate the partitions for fairness, because the first partition can fill most of
                 // the response.
-                let mut partitions: Vec<PartitionId> = session.partitions.iter().copied().collect();
+                let mut partitions: Vec<TopicIdPartition> =
+                    session.partitions.iter().copied().collect();
                 let first = epoch.unsigned_abs() as usize % partitions.len().max(1);
                 partitions.rotate_left(first);
                 Ok(OpenedSession { partitions, is_new: false, opened_at: session.opened_at })
@@ -161,6 +159,8 @@ impl Sessions {
 
 #[cfg(test)]
 mod tests {
+    use ottla_wire::Uuid;
+
     use super::*;
 
     fn member(member_id: &str) -> Member {
@@ -168,7 +168,9 @@ mod tests {
     }
 
     fn request(epoch: i32, added: &[i32], forgotten: &[i32]) -> SessionRequest {
-        let ids = |indexes: &[i32]| indexes.iter().map(|index| (Uuid::ZERO, *index)).collect();
+        let ids = |indexes: &[i32]| {
+            indexes.iter().map(|index| TopicIdPartition::new(Uuid::ZERO, *index)).collect()
+        };
         let added = ids(added);
         let forgotten = ids(forgotten);
         SessionRequest { epoch, connection: 1, added, forgotten, acknowledges: false }
@@ -180,7 +182,7 @@ mod tests {
         let member = member("a");
         let mut fetch = |epoch, added: &[i32], forgotten: &[i32]| {
             let opened = sessions.fetch(&member, request(epoch, added, forgotten), 2)?;
-            Ok(opened.partitions.into_iter().map(|(_, index)| index).collect::<Vec<i32>>())
+            Ok(opened.partitions.into_iter().map(|id| id.partition).collect::<Vec<i32>>())
         };
         assert_eq!(fetch(1, &[], &[]), Err(ErrorCode::ShareSessionNotFound));
         assert_eq!(fetch(0, &[0, 1], &[]), Ok(vec![0, 1]));

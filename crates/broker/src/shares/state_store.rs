@@ -1,8 +1,8 @@
 //! Requests from a share partition's leader to its share coordinator. The coordinator's error codes
 //! are returned unchanged.
 
+use ottla_ids::LeaderEpoch;
 use ottla_share_partition::{StateBatch, StoredState, StoredWindow, Write};
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::initialize_share_group_state_request::{self, InitializeStateData};
 use ottla_wire::messages::read_share_group_state_request::{self, ReadStateData};
 use ottla_wire::messages::read_share_group_state_response;
@@ -12,6 +12,7 @@ use ottla_wire::messages::{
     InitializeShareGroupStateRequest, ReadShareGroupStateRequest,
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
+use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
 
 use super::{Persister, ShareLeader};
@@ -35,10 +36,10 @@ pub(super) struct ReadState {
 impl StateStore<'_> {
     /// Reads the state. The first read in a leader epoch fences the former leaders.
     pub async fn read(self) -> Result<ReadState, ErrorCode> {
-        let (topic_id, partition) = self.leader.id();
+        let TopicIdPartition { topic_id, partition } = self.leader.id();
         let part = read_share_group_state_request::PartitionData {
             partition,
-            leader_epoch: self.leader.leader_epoch(),
+            leader_epoch: self.leader.leader_epoch().0,
             ..Default::default()
         };
         let request = ReadShareGroupStateRequest {
@@ -61,8 +62,8 @@ impl StateStore<'_> {
     }
 
     /// Reads the leader epoch in which the state was last loaded. An initialization sets it to 0.
-    pub async fn last_leader_epoch(self) -> Result<i32, ErrorCode> {
-        let (topic_id, partition) = self.leader.id();
+    pub async fn last_leader_epoch(self) -> Result<LeaderEpoch, ErrorCode> {
+        let TopicIdPartition { topic_id, partition } = self.leader.id();
         let part = read_share_group_state_summary_request::PartitionData {
             partition,
             ..Default::default()
@@ -79,12 +80,12 @@ impl StateStore<'_> {
             .first()
             .and_then(|topic| topic.partitions.first())
             .ok_or(ErrorCode::UnknownServerError)?;
-        check(result.error_code).map(|()| result.leader_epoch)
+        check(result.error_code).map(|()| LeaderEpoch(result.leader_epoch))
     }
 
     /// Writes an incremental update.
     pub async fn write(self, state_epoch: i32, write: &Write) -> Result<(), ErrorCode> {
-        let (topic_id, partition) = self.leader.id();
+        let TopicIdPartition { topic_id, partition } = self.leader.id();
         let batches =
             write.batches.iter().map(|batch| write_share_group_state_request::StateBatch {
                 first_offset: batch.first_offset,
@@ -96,7 +97,7 @@ impl StateStore<'_> {
         let part = write_share_group_state_request::PartitionData {
             partition,
             state_epoch,
-            leader_epoch: self.leader.leader_epoch(),
+            leader_epoch: self.leader.leader_epoch().0,
             start_offset: write.start_offset,
             delivery_complete_count: i32::try_from(write.delivered).unwrap_or(i32::MAX),
             state_batches: batches.collect(),
@@ -115,7 +116,7 @@ impl StateStore<'_> {
     /// Replaces the state with just a start offset. Unlike a write, this can lower the start
     /// offset.
     pub async fn initialize(self, state_epoch: i32, start_offset: i64) -> Result<(), ErrorCode> {
-        let (topic_id, partition) = self.leader.id();
+        let TopicIdPartition { topic_id, partition } = self.leader.id();
         let part = initialize_share_group_state_request::PartitionData {
             partition,
             state_epoch,

@@ -3,22 +3,22 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::{Changes, MetadataImage};
+use ottla_wire::TopicIdPartition;
 use tokio::time::Instant;
-
-use super::sessions::PartitionId;
 
 /// Maximum number of groups tracked per term.
 const LOADED_GROUPS_MAX: usize = 1_000;
 
 /// The current term of each partition that this broker leads. Leader epoch 0 has no predecessor, and is left out.
 #[derive(Debug, Default)]
-pub(super) struct Terms(HashMap<PartitionId, Term>);
+pub(super) struct Terms(HashMap<TopicIdPartition, Term>);
 
 /// One leader epoch of a partition.
 #[derive(Debug)]
 pub(super) struct Term {
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     pub since: Instant,
     /// The groups that have loaded the partition in this term.
     loaded: HashSet<Arc<str>>,
@@ -39,14 +39,15 @@ impl Term {
 
 impl Terms {
     /// Applies a metadata change.
-    pub fn update(&mut self, node_id: i32, changes: &Changes, image: &MetadataImage) {
+    pub fn update(&mut self, node_id: NodeId, changes: &Changes, image: &MetadataImage) {
         for (topic_id, change) in &changes.topics {
             let topic = image.topics.by_id(*topic_id);
             for index in &change.partitions {
-                let id = (*topic_id, *index);
+                let id = TopicIdPartition::new(*topic_id, *index);
                 match topic.and_then(|topic| topic.partition(*index)) {
                     Some(partition)
-                        if partition.leader == node_id && partition.leader_epoch > 0 =>
+                        if partition.leader == node_id
+                            && partition.leader_epoch > LeaderEpoch(0) =>
                     {
                         self.term(id, partition.leader_epoch);
                     }
@@ -59,7 +60,7 @@ impl Terms {
     }
 
     /// Returns a partition's latest term, starting a new term now if `leader_epoch` is newer.
-    pub fn term(&mut self, id: PartitionId, leader_epoch: i32) -> &mut Term {
+    pub fn term(&mut self, id: TopicIdPartition, leader_epoch: LeaderEpoch) -> &mut Term {
         let begin = || Term { leader_epoch, since: Instant::now(), loaded: HashSet::new() };
         let term = self.0.entry(id).or_insert_with(begin);
         if term.leader_epoch < leader_epoch {

@@ -4,8 +4,8 @@
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
+use ottla_time::MonotonicTime;
 use ottla_world::Clock;
 
 use super::{Families, Histogram};
@@ -86,14 +86,14 @@ impl LoopMetrics {
     }
 
     /// Returns the current monotonic time.
-    pub(crate) fn now(&self) -> Duration {
-        self.clock.monotonic()
+    pub(crate) fn now(&self) -> MonotonicTime {
+        self.clock.monotonic_time()
     }
 
     /// Records the time since `begun` for a span and returns the current time.
-    pub(crate) fn note(&self, span: Span, begun: Duration) -> Duration {
+    pub(crate) fn note(&self, span: Span, begun: MonotonicTime) -> MonotonicTime {
         let now = self.now();
-        self.spans[span as usize].add(now.saturating_sub(begun));
+        self.spans[span as usize].add(now.duration_since(begun));
         now
     }
 
@@ -127,6 +127,7 @@ impl LoopMetrics {
 #[cfg(test)]
 mod tests {
     use ottla_world::memory::ManualClock;
+    use std::time::Duration;
 
     use super::*;
     use crate::metrics::page;

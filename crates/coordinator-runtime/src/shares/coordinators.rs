@@ -38,7 +38,7 @@ impl ShareCoordinators {
 
     /// Handles a share state request by sending each partition to its shard concurrently.
     pub async fn answer<R: StateRequest>(&self, request: R) -> R::Response {
-        let begun = self.parts().clock.monotonic();
+        let begun = self.parts().clock.monotonic_time();
         let (group_id, parts) = request.into_parts();
         if group_id.is_empty() {
             // As in Kafka.
@@ -51,7 +51,7 @@ impl ShareCoordinators {
         });
         let outcomes = join_all(outcomes).await;
         if is_write::<R>() {
-            let took = self.parts().clock.monotonic().saturating_sub(begun);
+            let took = self.parts().clock.monotonic_time().duration_since(begun);
             self.shard().metrics.written(count, took);
         }
         R::response(outcomes)

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
+use ottla_ids::ProducerEpoch;
 use ottla_log::{AppendOrigin, Appended, Verification};
 use ottla_metadata::MetadataImage;
 use ottla_replicas::{Append, Partition, ReplicaManager, Until, Waiter};
@@ -114,8 +115,8 @@ impl LocalMarkers {
         let ProducerIdAndEpoch { producer_id, producer_epoch } = ended.producer;
         // Producers before Kafka 4.0 keep their epoch across transactions. If a transaction is
         // open, an identical tracked marker belongs to the previous transaction.
-        let is_open =
-            partition.with_log(|log| log.has_open_transaction(producer_id, producer_epoch));
+        let is_open = partition
+            .with_log(|log| log.has_open_transaction(producer_id, ProducerEpoch(producer_epoch)));
         if is_open != Some(true)
             && let Some(commit) = self.unfinished.lock().get(marker)
             && !is_own(commit)

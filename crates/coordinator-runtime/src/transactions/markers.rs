@@ -11,19 +11,20 @@ use arc_swap::ArcSwap;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_replicas::ReplicaManager;
 use ottla_supervision::{Job, JobKind};
 use ottla_transaction_coordinator::{Markers, Partitions as Named};
-use ottla_wire::ErrorCode;
 use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
+use ottla_wire::{ErrorCode, TopicPartition};
 use ottla_world::Clock;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::local_markers::{LocalMarkers, TransactionMarker};
 use super::remote_markers::RemoteMarkers;
-use crate::gathered::GatheredRequests;
+use crate::gathered::{Destination, GatheredRequests};
 use crate::groups::GroupCoordinators;
 use crate::metrics::TransactionMetrics;
 
@@ -57,7 +58,7 @@ pub struct MarkerWriter {
     local: LocalMarkers,
     remote: Arc<GatheredRequests<RemoteMarkers>>,
     /// Remote partitions whose last marker timed out.
-    late: Mutex<HashSet<(String, i32)>>,
+    late: Mutex<HashSet<TopicPartition>>,
     image: ArcSwap<MetadataImage>,
     /// Notified of each new image.
     published: watch::Sender<()>,
@@ -104,9 +105,9 @@ impl MarkerWriter {
     /// Replaces the cluster metadata.
     pub fn publish(&self, image: &Arc<MetadataImage>) {
         self.image.store(Arc::clone(image));
-        self.late.lock().retain(|(topic, index)| self.other_leader((topic, *index)).is_some());
+        self.late.lock().retain(|late| self.other_leader((&late.topic, late.partition)).is_some());
         let own = Some(self.partitions.broker_id());
-        self.local.forget_partitions(|topic, index| self.leader((topic, index)) == own);
+        self.local.forget_partitions(|topic, index| self.leader(topic, index) == own);
         self.published.send_replace(());
     }
 
@@ -144,16 +145,16 @@ impl MarkerWriter {
     pub(super) async fn write_all(
         &self,
         markers: &Markers,
-        coordinator_epoch: i32,
+        coordinator_epoch: LeaderEpoch,
         is_wanted: impl Fn() -> bool,
     ) -> Option<Named> {
         let ended = EndedTransaction {
             producer: ProducerIdAndEpoch {
                 producer_id: markers.producer_id,
-                producer_epoch: markers.producer_epoch,
+                producer_epoch: markers.producer_epoch.0,
             },
             is_commit: markers.is_commit,
-            coordinator_epoch,
+            coordinator_epoch: coordinator_epoch.0,
             transaction_version: markers.transaction_version,
         };
         let mut done = Named::new();
@@ -229,11 +230,11 @@ impl MarkerWriter {
         ended: EndedTransaction,
     ) -> Vec<Step<'a>> {
         let mut steps: Vec<Step<'a>> = Vec::new();
-        let mut elsewhere = BTreeMap::<(i32, &'static str), Vec<PartitionRef<'a>>>::new();
+        let mut elsewhere = BTreeMap::<Destination, Vec<PartitionRef<'a>>>::new();
         for target @ (topic, index) in targets {
             match self.other_leader(target) {
                 Some(leader) => {
-                    let is_late = self.late.lock().contains(&(topic.to_owned(), index));
+                    let is_late = self.late.lock().contains(&TopicPartition::new(topic, index));
                     let connection = if is_late { LATE_MARKERS } else { MARKERS };
                     elsewhere.entry((leader, connection)).or_default().push(target);
                 }
@@ -252,7 +253,7 @@ impl MarkerWriter {
     /// have crashed, so this stops waiting and lets the caller try the new leader.
     async fn write_at<'a>(
         &self,
-        destination: (i32, &'static str),
+        destination: Destination,
         targets: Vec<PartitionRef<'a>>,
         ended: EndedTransaction,
     ) -> Progress<'a> {
@@ -286,7 +287,7 @@ impl MarkerWriter {
     fn note_late(&self, outcomes: &[(PartitionRef<'_>, Result<(), ErrorCode>)]) {
         let mut late = self.late.lock();
         for ((topic, index), outcome) in outcomes {
-            let target = ((*topic).to_owned(), *index);
+            let target = TopicPartition::new(*topic, *index);
             match outcome {
                 Err(ErrorCode::RequestTimedOut) if self.other_leader((topic, *index)).is_some() => {
                     late.insert(target)
@@ -298,13 +299,14 @@ impl MarkerWriter {
     }
 
     /// Returns a partition's leader if it is another broker.
-    fn other_leader(&self, target: PartitionRef<'_>) -> Option<i32> {
+    fn other_leader(&self, target: PartitionRef<'_>) -> Option<NodeId> {
         self.partitions.broker_connections()?;
         let own = self.partitions.broker_id();
-        self.leader(target).filter(|leader| *leader >= 0 && *leader != own)
+        let (topic, index) = target;
+        self.leader(topic, index).filter(|leader| leader.is_valid() && *leader != own)
     }
 
-    fn leader(&self, (topic, index): PartitionRef<'_>) -> Option<i32> {
+    fn leader(&self, topic: &str, index: i32) -> Option<NodeId> {
         Some(self.image.load().topics.by_name(topic)?.partition(index)?.leader)
     }
 
@@ -322,6 +324,7 @@ impl MarkerWriter {
 
 #[cfg(test)]
 mod tests {
+    use ottla_ids::ProducerEpoch;
     use ottla_replicas::fixture::{BROKER, Fixture};
 
     use super::*;
@@ -337,7 +340,7 @@ mod tests {
             transactional_id: "id".to_owned(),
             prepared_at: 0,
             producer_id: 1,
-            producer_epoch: 0,
+            producer_epoch: ProducerEpoch(0),
             is_commit: true,
             transaction_version: 0,
             partitions: [("slow".to_owned(), [0].into())].into(),
@@ -349,7 +352,10 @@ mod tests {
             fixture.clock.advance(JobKind::GRACE);
             !jobs.failing().iter().any(|job| job.subjects == ["slow-0"])
         };
-        assert_eq!(writer.write_all(&ended, 0, is_not_listed).await, Some(Named::new()));
+        assert_eq!(
+            writer.write_all(&ended, LeaderEpoch(0), is_not_listed).await,
+            Some(Named::new())
+        );
         assert_eq!(jobs.failing(), []);
     }
 
@@ -365,7 +371,7 @@ mod tests {
             transaction_version: 0,
         };
         assert_eq!(writer.write("slow", 0, ended).await, Err(ErrorCode::RequestTimedOut));
-        writer.late.lock().insert(("slow".to_owned(), 0));
+        writer.late.lock().insert(TopicPartition::new("slow", 0));
         assert_eq!(writer.local.unfinished_count(), 1);
         fixture.delete(topic_id);
         writer.publish(&fixture.image);

@@ -89,6 +89,8 @@ fn write_markers(context: &ShardContext<TransactionShard>, markers: Markers) {
 
 #[cfg(test)]
 mod tests {
+    use ottla_ids::ProducerEpoch;
+
     use std::collections::BTreeSet;
 
     use ottla_replicas::fixture::Fixture;
@@ -133,7 +135,7 @@ mod tests {
             transactional_id: "id".to_owned(),
             prepared_at: 0,
             producer_id: 7,
-            producer_epoch: 1,
+            producer_epoch: ProducerEpoch(1),
             is_commit: true,
             transaction_version: 0,
             partitions: [("data".to_owned(), BTreeSet::from([0]))].into(),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::{LeaderEpoch, NodeId, ProducerEpoch};
 use ottla_log::Verification;
 use ottla_metadata::config::BrokerValues;
 use ottla_replicas::fixture::{BROKER, Fixture, append, batch};
@@ -116,14 +117,14 @@ async fn markers_are_left_to_a_later_coordinator() {
         transactional_id: "id".to_owned(),
         prepared_at: 0,
         producer_id: 7,
-        producer_epoch: 1,
+        producer_epoch: ProducerEpoch(1),
         is_commit: true,
         transaction_version: 0,
         partitions: Partitions::from([("data".to_owned(), BTreeSet::from([0, 1]))]),
     };
-    assert_eq!(writer.write_all(&markers, 4, || true).await, None);
+    assert_eq!(writer.write_all(&markers, LeaderEpoch(4), || true).await, None);
     let all = Some(markers.partitions.clone());
-    assert_eq!(writer.write_all(&markers, 5, || true).await, all);
+    assert_eq!(writer.write_all(&markers, LeaderEpoch(5), || true).await, all);
 }
 
 /// A newly loaded coordinator must not reveal uncommitted records, which a leader change could
@@ -136,7 +137,7 @@ async fn transactions_are_listed_or_refused_while_other_replicas_are_down() {
     for partition in &led {
         partition.append(batch(&["uncommitted"]), append(1)).expect("it leads");
     }
-    let values = BrokerValues::new(Arc::default(), BROKER, &fixture.image);
+    let values = BrokerValues::new(Arc::default(), NodeId(BROKER), &fixture.image);
     let log_config = CoordinatorLogConfig::of_transactions(&values);
     let coordinators = coordinators_with(&fixture, 2, log_config);
     coordinators.reconcile(3, &led, fixture.partitions().jobs());

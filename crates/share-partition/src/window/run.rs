@@ -1,7 +1,8 @@
 //! A contiguous range of records with the same state.
 
 use std::sync::Arc;
-use std::time::Duration;
+
+use ottla_time::MonotonicTime;
 
 use crate::dead_letters::Cause;
 use crate::storage::StoredState;
@@ -23,7 +24,7 @@ pub(crate) struct Run {
 pub(crate) enum State {
     /// Can be acquired, either immediately or starting at the time `from`.
     Available {
-        from: Option<Duration>,
+        from: Option<MonotonicTime>,
     },
     Acquired(Lock),
     Acknowledged,
@@ -58,7 +59,7 @@ pub(crate) struct Lock {
     pub member: Arc<str>,
     /// The expiration time, or `None` if the lock has ended while an acknowledgment is being
     /// written.
-    pub until: Option<Duration>,
+    pub until: Option<MonotonicTime>,
     pub outcome: Option<Outcome>,
 }
 

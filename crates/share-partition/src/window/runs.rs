@@ -1,7 +1,8 @@
 //! The in-flight window, which its runs cover without gaps.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+
+use ottla_time::MonotonicTime;
 
 use super::run::{Run, State};
 
@@ -17,7 +18,7 @@ pub(crate) struct Window {
     /// First offsets of the runs that can be acquired now.
     ready: BTreeSet<i64>,
     /// Deadlines and first offsets of the runs that have a lock or a backoff.
-    timers: BTreeSet<(Duration, i64)>,
+    timers: BTreeSet<(MonotonicTime, i64)>,
     /// First offsets of the runs that are waiting for the dead-letter writer.
     archiving: BTreeSet<i64>,
     unsaved: BTreeSet<i64>,
@@ -63,7 +64,7 @@ impl Window {
     }
 
     /// Returns the earliest deadline and the first offset of its run.
-    pub fn first_timer(&self) -> Option<(Duration, i64)> {
+    pub fn first_timer(&self) -> Option<(MonotonicTime, i64)> {
         self.timers.first().copied()
     }
 

@@ -8,6 +8,7 @@ use ottla_share_partition::{
     SharePartition, StoredWindow, Write,
 };
 use ottla_sim::Dice;
+use ottla_time::MonotonicTime;
 
 use crate::coordinator::Coordinator;
 use crate::log::Log;
@@ -24,7 +25,7 @@ struct Waiting {
 
 pub struct Group {
     dice: Dice,
-    now: Duration,
+    now: MonotonicTime,
     log: Log,
     coordinator: Coordinator,
     leader_epoch: u32,
@@ -56,7 +57,7 @@ impl Group {
             is_ordered: dice.one_in(3),
         };
         Self {
-            now: Duration::ZERO,
+            now: MonotonicTime::ZERO,
             log: Log::default(),
             coordinator: Coordinator::new(),
             leader_epoch: 0,

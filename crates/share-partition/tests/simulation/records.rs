@@ -1,9 +1,9 @@
 //! Tracks and checks each record's history as the members see it.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use ottla_share_partition::{AcknowledgeType, AcquiredRange, GivenUp, Limits};
+use ottla_time::MonotonicTime;
 
 use crate::log::Log;
 
@@ -21,7 +21,7 @@ struct Seen {
     is_accepted: bool,
     has_dead_letter: bool,
     /// The member that is processing the record, and when its lock expires.
-    worker: Option<(usize, Duration)>,
+    worker: Option<(usize, MonotonicTime)>,
 }
 
 #[derive(Debug, Default)]
@@ -49,8 +49,8 @@ impl Records {
     pub fn work(
         &mut self,
         offset: i64,
-        worker: (usize, Duration),
-        now: Duration,
+        worker: (usize, MonotonicTime),
+        now: MonotonicTime,
         is_exclusive: bool,
     ) {
         let before = self.seen.entry(offset).or_default().worker.replace(worker);

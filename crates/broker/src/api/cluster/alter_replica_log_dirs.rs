@@ -6,13 +6,12 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use ottla_log::TopicPartition;
 use ottla_security::acl::Operation;
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
 use ottla_wire::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
+use ottla_wire::{ErrorCode, TopicPartition};
 
 use crate::broker::Broker;
 use crate::request::RequestContext;
@@ -50,7 +49,7 @@ pub(crate) async fn alter_replica_log_dirs(
             error_code: outcome.err().unwrap_or(ErrorCode::None).code(),
             ..AlterReplicaLogDirPartitionResult::default()
         };
-        topics.entry(name.topic).or_default().push(result);
+        topics.entry(name.topic.to_string()).or_default().push(result);
     }
     let results =
         topics.into_iter().map(|(topic_name, partitions)| AlterReplicaLogDirTopicResult {

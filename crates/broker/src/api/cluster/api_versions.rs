@@ -8,6 +8,7 @@
 
 use std::ops::RangeInclusive;
 
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::version::{KRAFT_VERSION, SUPPORTED_FEATURES};
 use ottla_wire::messages::api_versions_response::{
@@ -171,7 +172,7 @@ fn names_node_with_cluster(request: &ApiVersionsRequest) -> bool {
 /// Returns true if the client intended to reach a different cluster or node.
 fn is_misrouted(broker: &Broker, request: &ApiVersionsRequest) -> bool {
     request.cluster_id.as_ref().is_some_and(|cluster_id| {
-        *cluster_id != broker.cluster_id || request.node_id != broker.node_id
+        *cluster_id != broker.cluster_id || NodeId(request.node_id) != broker.node_id
     })
 }
 

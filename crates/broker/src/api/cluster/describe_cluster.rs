@@ -36,7 +36,7 @@ pub(crate) fn describe_cluster(
         .filter_map(|known| {
             let endpoint = listener(known, context)?;
             Some(DescribeClusterBroker {
-                broker_id: known.id,
+                broker_id: known.id.0,
                 host: endpoint.host.clone(),
                 port: i32::from(endpoint.port),
                 rack: known.rack.clone(),
@@ -47,7 +47,7 @@ pub(crate) fn describe_cluster(
     let mut response = DescribeClusterResponse {
         endpoint_type: BROKERS,
         cluster_id: broker.cluster_id.clone(),
-        controller_id: any_active(broker, &image),
+        controller_id: any_active(broker, &image).0,
         brokers: brokers.collect(),
         ..DescribeClusterResponse::default()
     };

@@ -5,13 +5,14 @@
 //! - v5: cordoned directories
 
 use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
 use ottla_security::acl::Operation;
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use ottla_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+use ottla_wire::{ErrorCode, TopicPartition};
 
 use crate::broker::Broker;
 use crate::request::RequestContext;
@@ -29,8 +30,8 @@ pub(crate) async fn describe_log_dirs(
         let error_code = ErrorCode::ClusterAuthorizationFailed.code();
         return DescribeLogDirsResponse { error_code, ..DescribeLogDirsResponse::default() };
     }
-    let wanted: Option<HashSet<(String, i32)>> = request.topics.map(|topics| {
-        let name = |topic: &str, partition| (topic.to_owned(), partition);
+    let wanted: Option<HashSet<TopicPartition>> = request.topics.map(|topics| {
+        let name = |topic: &str, partition| TopicPartition::new(topic, partition);
         topics
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(|index| name(&topic.topic, *index)))
@@ -44,7 +45,7 @@ pub(crate) async fn describe_log_dirs(
         .map(|path| offline(path.display().to_string()))
         .collect();
     for partition in broker.replicas.all() {
-        let name = (partition.topic().to_string(), partition.index());
+        let name = TopicPartition::new(Arc::clone(partition.topic()), partition.index());
         if wanted.as_ref().is_some_and(|wanted| !wanted.contains(&name)) {
             continue;
         }
@@ -63,9 +64,9 @@ pub(crate) async fn describe_log_dirs(
                 is_future_key: true,
                 ..described.clone()
             };
-            sizes[copy.directory].entry(name.0.clone()).or_default().push(copied);
+            sizes[copy.directory].entry(name.topic.to_string()).or_default().push(copied);
         }
-        sizes[partition.directory()].entry(name.0).or_default().push(described);
+        sizes[partition.directory()].entry(name.topic.to_string()).or_default().push(described);
     }
     let results =
         sizes.into_iter().enumerate().map(|(directory, sizes)| describe(broker, directory, sizes));

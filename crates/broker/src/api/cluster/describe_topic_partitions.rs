@@ -3,6 +3,7 @@
 //! An empty topic list selects all topics, sorted by name. The cursor identifies the first
 //! partition of the next page.
 
+use ottla_ids::NodeId;
 use ottla_metadata::{MetadataImage, PartitionImage, TopicImage};
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::ErrorCode;
@@ -161,12 +162,12 @@ fn describe(
     DescribeTopicPartitionsResponsePartition {
         error_code: code.code(),
         partition_index: index,
-        leader_id: if listed { partition.leader } else { -1 },
-        leader_epoch: partition.leader_epoch,
-        replica_nodes: partition.replicas.clone(),
-        isr_nodes: partition.isr.clone(),
-        eligible_leader_replicas: Some(partition.elr.clone()),
-        last_known_elr: Some(partition.last_known_elr.clone()),
+        leader_id: if listed { partition.leader.0 } else { -1 },
+        leader_epoch: partition.leader_epoch.0,
+        replica_nodes: NodeId::to_wire(&partition.replicas),
+        isr_nodes: NodeId::to_wire(&partition.isr),
+        eligible_leader_replicas: Some(NodeId::to_wire(&partition.elr)),
+        last_known_elr: Some(NodeId::to_wire(&partition.last_known_elr)),
         offline_replicas: offline(image, partition),
         ..DescribeTopicPartitionsResponsePartition::default()
     }

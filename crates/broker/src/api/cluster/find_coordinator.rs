@@ -100,7 +100,7 @@ async fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: &str
         None => refused(key, ErrorCode::CoordinatorNotAvailable),
         Some((node_id, endpoint)) => Coordinator {
             key: key.to_owned(),
-            node_id,
+            node_id: node_id.0,
             host: endpoint.host.clone(),
             port: i32::from(endpoint.port),
             error_message: Some(ErrorCode::None.message().to_owned()),

@@ -16,6 +16,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ottla_ids::NodeId;
 use ottla_metadata::{BrokerImage, MetadataImage, PartitionImage, TopicImage};
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::messages::metadata_request::MetadataRequestTopic;
@@ -83,7 +84,7 @@ pub(crate) async fn metadata(
     let mut response = MetadataResponse {
         brokers: brokers(broker.node_id, &image, context),
         cluster_id: Some(broker.cluster_id.clone()),
-        controller_id: any_active(broker, &image),
+        controller_id: any_active(broker, &image).0,
         topics,
         ..MetadataResponse::default()
     };
@@ -207,7 +208,7 @@ fn named(
         }
         Some(_) => ErrorCode::UnknownTopicOrPartition,
     };
-    tracing::debug!(node = broker.node_id, topic = ?wanted.name, ?code, "metadata requested for an unknown topic");
+    tracing::debug!(node = broker.node_id.0, topic = ?wanted.name, ?code, "metadata requested for an unknown topic");
     MetadataResponseTopic {
         error_code: code.code(),
         name: wanted.name.clone(),
@@ -234,10 +235,10 @@ fn describe(
         MetadataResponsePartition {
             error_code: code.code(),
             partition_index: *index,
-            leader_id: if listed { partition.leader } else { -1 },
-            leader_epoch: partition.leader_epoch,
-            replica_nodes: partition.replicas.clone(),
-            isr_nodes: partition.isr.clone(),
+            leader_id: if listed { partition.leader.0 } else { -1 },
+            leader_epoch: partition.leader_epoch.0,
+            replica_nodes: NodeId::to_wire(&partition.replicas),
+            isr_nodes: NodeId::to_wire(&partition.isr),
             offline_replicas: offline(image, partition),
             ..MetadataResponsePartition::default()
         }
@@ -253,14 +254,14 @@ fn describe(
 
 /// Returns the replicas that are on fenced or unknown brokers, or in an offline directory.
 pub(in crate::api) fn offline(image: &MetadataImage, partition: &PartitionImage) -> Vec<i32> {
-    let is_offline = |id: &i32| match image.broker(*id) {
+    let is_offline = |id: &NodeId| match image.broker(*id) {
         None => true,
         Some(broker) if broker.fenced => true,
         Some(broker) => partition
             .directory_of(*id)
             .is_some_and(|directory| !broker.has_online_directory(directory)),
     };
-    partition.replicas.iter().copied().filter(|id| is_offline(id)).collect()
+    partition.replicas.iter().copied().filter(is_offline).map(|id| id.0).collect()
 }
 
 /// Returns a broker's advertised endpoint for the listener that received the request.
@@ -274,7 +275,7 @@ pub(crate) fn listener<'a>(
 /// Returns the active brokers. While the last broker is shutting down, this broker lists itself,
 /// because an empty list makes librdkafka forget all its brokers.
 fn brokers(
-    own_id: i32,
+    own_id: NodeId,
     image: &MetadataImage,
     context: &RequestContext,
 ) -> Vec<MetadataResponseBroker> {
@@ -287,7 +288,7 @@ fn brokers(
         .filter_map(|broker| {
             let endpoint = listener(broker, context)?;
             Some(MetadataResponseBroker {
-                node_id: broker.id,
+                node_id: broker.id.0,
                 host: endpoint.host.clone(),
                 port: i32::from(endpoint.port),
                 rack: broker.rack.clone(),
@@ -299,8 +300,8 @@ fn brokers(
 
 /// Picks a random active broker to report as the controller. Any broker can forward controller
 /// requests (KIP-590).
-pub(in crate::api) fn any_active(broker: &Broker, image: &MetadataImage) -> i32 {
-    let active: Vec<i32> = image
+pub(in crate::api) fn any_active(broker: &Broker, image: &MetadataImage) -> NodeId {
+    let active: Vec<NodeId> = image
         .brokers
         .values()
         .filter(|broker| broker.is_active())
@@ -311,7 +312,7 @@ pub(in crate::api) fn any_active(broker: &Broker, image: &MetadataImage) -> i32 
             let chosen = usize::try_from(broker.random.below(count)).unwrap_or(0);
             active[chosen]
         }
-        _ => -1,
+        _ => NodeId::NONE,
     }
 }
 
@@ -334,8 +335,10 @@ mod tests {
                     RegisterBrokerRecord { broker_id, fenced, end_points, ..Default::default() };
                 image.apply(&MetadataRecord::RegisterBroker(record)).expect("a record that fits");
             }
-            let listed: Vec<i32> =
-                brokers(1, &image, &context(9)).iter().map(|broker| broker.node_id).collect();
+            let listed: Vec<i32> = brokers(NodeId(1), &image, &context(9))
+                .iter()
+                .map(|broker| broker.node_id)
+                .collect();
             assert_eq!(listed, expected);
         }
     }

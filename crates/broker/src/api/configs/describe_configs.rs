@@ -6,6 +6,7 @@
 
 use std::collections::HashSet;
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::group::{self, CLIENT_METRICS_KEYS, GroupKey};
 use ottla_metadata::config::resolve::{self, Layer, Values};
 use ottla_metadata::config::topic::{self, TopicKey, Unit};
@@ -154,7 +155,7 @@ fn configs(
 }
 
 fn own_id(broker: &Broker, name: &str) -> Result<(), ResourceError> {
-    let Ok(id) = name.parse::<i32>() else {
+    let Ok(id) = name.parse::<NodeId>() else {
         let message = format!("Broker id must be an integer, but it is: {name}");
         return Err((ErrorCode::InvalidRequest, message));
     };
@@ -202,7 +203,8 @@ fn group_configs(
     if name.is_empty() {
         return Err((ErrorCode::InvalidRequest, "Group name must not be empty".to_owned()));
     }
-    let (image, settings) = (broker.image(), broker.settings());
+    let image = broker.image();
+    let settings = broker.settings();
     let own = own_values(&image, ResourceType::Group, name);
     let entry = |entry: &GroupKey| {
         let layers = resolve::group(entry, own, settings.values.layers());

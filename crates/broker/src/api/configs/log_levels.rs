@@ -1,6 +1,7 @@
 //! Handles the `BROKER_LOGGER` resources in IncrementalAlterConfigs. Log levels are local to each
 //! broker and are not stored by the controller.
 
+use ottla_ids::NodeId;
 use ottla_metadata::ResourceType;
 use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;
@@ -60,12 +61,12 @@ pub(in crate::api) fn alter(
 }
 
 /// Checks that the resource is this broker.
-pub(in crate::api) fn require_own(node_id: i32, name: &str) -> Result<(), ResourceError> {
+pub(in crate::api) fn require_own(node_id: NodeId, name: &str) -> Result<(), ResourceError> {
     let refuse = |message: String| Err((ErrorCode::InvalidRequest, message));
     if name.is_empty() {
         return refuse("Broker id must not be empty".to_owned());
     }
-    match name.parse::<i32>() {
+    match name.parse::<NodeId>() {
         Err(_) => refuse(format!("Broker id must be an integer, but it is: {name}")),
         Ok(id) if id != node_id => {
             refuse(format!("Unexpected broker id, expected {node_id} but received {name}"))
@@ -75,9 +76,9 @@ pub(in crate::api) fn require_own(node_id: i32, name: &str) -> Result<(), Resour
 }
 
 /// Like [`require_own`], but with the messages that Kafka uses for alter requests.
-fn require_own_to_alter(node_id: i32, name: &str) -> Result<(), ResourceError> {
+fn require_own_to_alter(node_id: NodeId, name: &str) -> Result<(), ResourceError> {
     let refuse = |message: String| Err((ErrorCode::InvalidRequest, message));
-    match name.parse::<i32>() {
+    match name.parse::<NodeId>() {
         Err(_) => refuse(format!("Node id must be an integer, but it is: {name}")),
         Ok(id) if id != node_id => {
             refuse(format!("Unexpected node id. Expected {node_id}, but received {name}"))

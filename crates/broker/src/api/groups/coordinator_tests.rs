@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ottla_ids::BrokerEpoch;
 use ottla_replicas::fixture::records_per_batch;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::offset_commit_request::{
@@ -82,7 +83,7 @@ async fn topics_deleted_without_a_coordinator_lose_their_offsets() {
     fixture.create(OFFSETS_TOPIC, 1, &[]);
     assert_eq!(commit(&fixture, 0..2).await, 0);
     fixture.broker.stop_coordinating();
-    fixture.partitions().shutdown(1, START_MS);
+    fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
     let Fixture { disk, clock, image, broker } = fixture;
     drop(broker);
     let mut image = image.as_ref().clone();

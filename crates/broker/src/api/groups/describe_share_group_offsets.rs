@@ -22,7 +22,7 @@ use ottla_wire::messages::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
     ReadShareGroupStateSummaryRequest,
 };
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 
 use super::end_offsets::end_offsets;
 use super::share_group_state::is_in_use;
@@ -159,7 +159,7 @@ async fn summary(
     let started = results.iter().flat_map(|topic| {
         let name = wanted.get(&topic.topic_id).map_or("", |(name, _)| name.as_str());
         let started = topic.partitions.iter().filter(|result| has_lag(result));
-        started.map(move |result| (name.to_owned(), result.partition))
+        started.map(move |result| TopicPartition::new(name, result.partition))
     });
     let ends = end_offsets(broker, started.collect()).await;
     let topics = results.into_iter().map(|topic| {
@@ -186,7 +186,7 @@ fn has_lag(result: &PartitionResult) -> bool {
 fn described(
     topic: &str,
     result: &PartitionResult,
-    ends: &HashMap<(String, i32), Result<i64, ErrorCode>>,
+    ends: &HashMap<TopicPartition, Result<i64, ErrorCode>>,
 ) -> DescribeShareGroupOffsetsResponsePartition {
     match ErrorCode::from_code(result.error_code) {
         ErrorCode::None => {}
@@ -198,7 +198,7 @@ fn described(
         // that has not started consuming.
         _ => return failed(result.partition, ErrorCode::CoordinatorNotAvailable),
     }
-    let lag = match ends.get(&(topic.to_owned(), result.partition)) {
+    let lag = match ends.get(&TopicPartition::new(topic, result.partition)) {
         Some(Ok(end)) => end - result.start_offset - i64::from(result.delivery_complete_count),
         Some(Err(code)) => return failed(result.partition, *code),
         None => UNKNOWN,

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_log::Isolation;
 use ottla_replicas::{OffsetQuery, timestamp};
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::ListOffsetsRequest;
 use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use ottla_wire::{ErrorCode, TopicPartition};
 
 use crate::broker::Broker;
 
@@ -16,28 +17,33 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The replica ID that identifies an ordinary client.
 const CLIENT: i32 = -1;
 
-type Ends = HashMap<(String, i32), Result<i64, ErrorCode>>;
+type Ends = HashMap<TopicPartition, Result<i64, ErrorCode>>;
 
 /// Returns the high watermark of each partition.
-pub(super) async fn end_offsets(broker: &Broker, partitions: Vec<(String, i32)>) -> Ends {
+pub(super) async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>) -> Ends {
     let mut ends = Ends::new();
-    let mut elsewhere: BTreeMap<i32, Vec<(String, i32)>> = BTreeMap::new();
-    for (topic, index) in partitions {
+    let mut elsewhere: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
+    for partition in partitions {
         let leader = {
             let image = broker.image();
-            let known = image.topics.by_name(&topic).and_then(|topic| topic.partition(index));
+            let known = image
+                .topics
+                .by_name(&partition.topic)
+                .and_then(|topic| topic.partition(partition.partition));
             known.map(|partition| partition.leader)
         };
         let end = match leader {
             None => Err(ErrorCode::UnknownTopicOrPartition),
-            Some(leader) if leader == broker.node_id => own_end(broker, &topic, index),
-            Some(leader) if leader < 0 => Err(ErrorCode::LeaderNotAvailable),
+            Some(leader) if leader == broker.node_id => {
+                own_end(broker, &partition.topic, partition.partition)
+            }
+            Some(leader) if !leader.is_valid() => Err(ErrorCode::LeaderNotAvailable),
             Some(leader) => {
-                elsewhere.entry(leader).or_default().push((topic, index));
+                elsewhere.entry(leader).or_default().push(partition);
                 continue;
             }
         };
-        ends.insert((topic, index), end);
+        ends.insert(partition, end);
     }
     for (leader, partitions) in elsewhere {
         let found = ask(broker, leader, &partitions).await.unwrap_or_default();
@@ -62,11 +68,11 @@ fn own_end(broker: &Broker, topic: &str, index: i32) -> Result<i64, ErrorCode> {
 }
 
 /// Sends ListOffsets to the partitions' leader. Returns `None` if there is no response.
-async fn ask(broker: &Broker, leader: i32, partitions: &[(String, i32)]) -> Option<Ends> {
+async fn ask(broker: &Broker, leader: NodeId, partitions: &[TopicPartition]) -> Option<Ends> {
     let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for (topic, index) in partitions {
-        topics.entry(topic).or_default().push(ListOffsetsPartition {
-            partition_index: *index,
+    for partition in partitions {
+        topics.entry(&partition.topic).or_default().push(ListOffsetsPartition {
+            partition_index: partition.partition,
             timestamp: timestamp::LATEST,
             ..ListOffsetsPartition::default()
         });
@@ -91,7 +97,7 @@ async fn ask(broker: &Broker, leader: i32, partitions: &[(String, i32)]) -> Opti
                 ErrorCode::None => Ok(partition.offset),
                 code => Err(code),
             };
-            ((name.clone(), partition.partition_index), end)
+            (TopicPartition::new(name.as_str(), partition.partition_index), end)
         })
     });
     Some(ends.collect())

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_replicas::fixture::replication::{LeaderResponse, next_fetch, take_in};
 use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use ottla_wire::messages::fetch_response::PartitionData;
@@ -314,7 +315,7 @@ async fn former_leader_waits_a_moment_for_the_next_one_to_commit() {
         let partition = fixture.partition("a", 0);
         let follows = async {
             tokio::task::yield_now().await;
-            let fetch = next_fetch(&partition, 1).expect("it follows");
+            let fetch = next_fetch(&partition, LeaderEpoch(1)).expect("it follows");
             let records = Bytes::new();
             let log_start_offset = 0;
             let answer = LeaderResponse::Records { records, high_watermark, log_start_offset };

@@ -64,10 +64,10 @@ fn producers(broker: &Broker, topic: &str, index: i32) -> PartitionResponse {
     };
     let active = producers.into_iter().map(|producer| ProducerState {
         producer_id: producer.producer_id,
-        producer_epoch: i32::from(producer.producer_epoch),
+        producer_epoch: i32::from(producer.producer_epoch.0),
         last_sequence: producer.last_sequence,
         last_timestamp: producer.last_timestamp,
-        coordinator_epoch: producer.coordinator_epoch,
+        coordinator_epoch: producer.coordinator_epoch.0,
         current_txn_start_offset: producer.current_transaction_start_offset,
         ..ProducerState::default()
     });

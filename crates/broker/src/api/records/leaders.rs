@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_replicas::ReplicaManager;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition};
 
 /// A broker that clients can reach.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Node {
-    pub id: i32,
+    pub id: NodeId,
     pub host: String,
     pub port: i32,
     pub rack: Option<String>,
@@ -20,7 +21,7 @@ pub(super) struct Leaders<'a> {
     partitions: &'a ReplicaManager,
     image: &'a MetadataImage,
     listener: &'a str,
-    nodes: BTreeMap<i32, Node>,
+    nodes: BTreeMap<NodeId, Node>,
 }
 
 impl<'a> Leaders<'a> {
@@ -37,13 +38,14 @@ impl<'a> Leaders<'a> {
     /// If there is no leader, both are −1, which omits the tagged field. librdkafka can crash on a
     /// response that contains this field with leader −1 together with the endpoint of another
     /// partition's leader (librdkafka issue 5280).
-    pub(super) fn leader(&mut self, topic: &str, index: i32) -> (i32, i32) {
+    pub(super) fn leader(&mut self, topic: &str, index: i32) -> (NodeId, LeaderEpoch) {
         let hosted = self.partitions.get(topic, index).map(|partition| partition.leader());
         let leader = hosted.or_else(|| {
             let partition = self.image.topics.by_name(topic)?.partition(index)?;
             Some((partition.leader, partition.leader_epoch))
         });
-        let (id, epoch) = leader.filter(|(id, _)| *id >= 0).unwrap_or((-1, -1));
+        let (id, epoch) =
+            leader.filter(|(id, _)| id.is_valid()).unwrap_or((NodeId::NONE, LeaderEpoch::NONE));
         if let Some(broker) = self.image.broker(id).filter(|broker| !broker.fenced)
             && let Some(endpoint) = broker.endpoint(self.listener)
         {
@@ -62,13 +64,13 @@ impl<'a> Leaders<'a> {
     pub(super) fn named(
         &mut self,
         code: ErrorCode,
-        (topic_id, index): (Uuid, i32),
-    ) -> Option<(i32, i32)> {
+        id: TopicIdPartition,
+    ) -> Option<(NodeId, LeaderEpoch)> {
         if !matches!(code, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch) {
             return None;
         }
-        let topic = self.image.topics.by_id(topic_id)?;
-        Some(self.leader(&topic.name, index))
+        let topic = self.image.topics.by_id(id.topic_id)?;
+        Some(self.leader(&topic.name, id.partition))
     }
 
     /// Returns the recorded brokers, sorted by ID.

@@ -18,6 +18,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use ottla_ids::LeaderEpoch;
 use ottla_log::Isolation;
 use ottla_replicas::{OffsetQuery, timestamp};
 use ottla_security::acl::{Operation, ResourceType};
@@ -146,7 +147,7 @@ async fn look_up(
     let epoch = partition.current_leader_epoch;
     let query = OffsetQuery {
         timestamp: partition.timestamp,
-        current_leader_epoch: (epoch != -1).then_some(epoch),
+        current_leader_epoch: (epoch != -1).then_some(LeaderEpoch(epoch)),
         isolation: params.isolation,
         only_from_leader: params.only_from_leader,
     };
@@ -165,7 +166,7 @@ async fn look_up(
         answer.timestamp = found.timestamp;
         answer.offset = found.offset;
         if params.version >= 4 {
-            answer.leader_epoch = found.leader_epoch;
+            answer.leader_epoch = found.leader_epoch.0;
         }
     }
     if params.includes_rates {

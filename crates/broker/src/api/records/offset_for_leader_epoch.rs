@@ -3,6 +3,7 @@
 //! Returns the end offsets of leader epochs, which followers and consumers use to detect divergence
 //! from the leader's log (KIP-101, KIP-320). Version 3 adds the replica ID.
 
+use ottla_ids::LeaderEpoch;
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
@@ -45,21 +46,22 @@ pub(crate) async fn offset_for_leader_epoch(
 }
 
 fn epoch_end(broker: &Broker, topic: &str, asked: &OffsetForLeaderPartition) -> EpochEndOffset {
-    let current = (asked.current_leader_epoch != -1).then_some(asked.current_leader_epoch);
+    let current =
+        (asked.current_leader_epoch != -1).then_some(LeaderEpoch(asked.current_leader_epoch));
     let partition = asked.partition;
     let found = broker
         .replicas
         .find(topic, partition, &broker.image())
-        .and_then(|hosted| hosted.epoch_end(current, asked.leader_epoch));
+        .and_then(|hosted| hosted.epoch_end(current, LeaderEpoch(asked.leader_epoch)));
     let (error, leader_epoch, end_offset) = match found {
         Ok(Some(end)) => (ErrorCode::None, end.leader_epoch, end.end_offset),
-        Ok(None) => (ErrorCode::None, -1, -1),
-        Err(code) => (code, -1, -1),
+        Ok(None) => (ErrorCode::None, LeaderEpoch::NONE, -1),
+        Err(code) => (code, LeaderEpoch::NONE, -1),
     };
     EpochEndOffset {
         error_code: error.code(),
         partition,
-        leader_epoch,
+        leader_epoch: leader_epoch.0,
         end_offset,
         ..EpochEndOffset::default()
     }

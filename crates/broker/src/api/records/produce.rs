@@ -21,7 +21,7 @@ use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use ottla_wire::messages::{ProduceRequest, ProduceResponse};
 use ottla_wire::records::CompressionType;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 use tokio::time::{Instant, timeout_at};
 
 use super::incoming_batch::{IncomingBatch, IncomingTopic, incoming};
@@ -168,7 +168,8 @@ fn sort_out(version: i16, topics: Vec<IncomingTopic>) -> (ProduceResponse, Vec<E
     let mut response = ProduceResponse::default();
     let mut entries: Vec<Entry> = Vec::new();
     let is_alone = matches!(&topics[..], [topic] if topic.batches.len() == 1);
-    let mut seen: HashMap<(Uuid, i32), usize, foldhash::fast::RandomState> = HashMap::default();
+    let mut seen: HashMap<TopicIdPartition, usize, foldhash::fast::RandomState> =
+        HashMap::default();
     for IncomingTopic { name, topic_id, known, batches } in merged(topics) {
         let mut answers = Vec::with_capacity(batches.len());
         for batch in batches {
@@ -185,8 +186,11 @@ fn sort_out(version: i16, topics: Vec<IncomingTopic>) -> (ProduceResponse, Vec<E
                 continue;
             }
             let next = entries.len();
-            let entry =
-                if is_alone { next } else { *seen.entry((known.id, index)).or_insert(next) };
+            let entry = if is_alone {
+                next
+            } else {
+                *seen.entry(TopicIdPartition::new(known.id, index)).or_insert(next)
+            };
             if let Some(earlier) = entries.get_mut(entry) {
                 earlier.batch = batch;
                 continue;

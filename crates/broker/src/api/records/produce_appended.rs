@@ -264,8 +264,11 @@ impl PendingProduce {
                     };
                     let Some(found) = found else { continue };
                     let (leader_id, leader_epoch) = leaders.leader(&found.name, answer.index);
-                    answer.current_leader =
-                        LeaderIdAndEpoch { leader_id, leader_epoch, ..Default::default() };
+                    answer.current_leader = LeaderIdAndEpoch {
+                        leader_id: leader_id.0,
+                        leader_epoch: leader_epoch.0,
+                        ..Default::default()
+                    };
                 }
             }
         }
@@ -273,7 +276,7 @@ impl PendingProduce {
             .into_nodes()
             .into_iter()
             .map(|node| NodeEndpoint {
-                node_id: node.id,
+                node_id: node.id.0,
                 host: node.host,
                 port: node.port,
                 rack: node.rack,

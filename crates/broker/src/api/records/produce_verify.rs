@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use ottla_ids::ProducerEpoch;
 use ottla_log::Refusal;
 use ottla_replicas::AppendFailure;
 use ottla_transaction_coordinator::Producer;
@@ -55,7 +56,7 @@ pub(super) async fn verify_batches(
     let producer = Producer {
         transactional_id: transactional_id.to_owned(),
         producer_id: producer.producer_id,
-        producer_epoch: producer.producer_epoch,
+        producer_epoch: ProducerEpoch(producer.producer_epoch),
     };
     let mut batches: Vec<&mut IncomingBatch> = topics
         .iter_mut()

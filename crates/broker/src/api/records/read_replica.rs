@@ -4,6 +4,7 @@
 
 use std::cmp::Reverse;
 
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_replicas::ReadableFollower;
 
@@ -18,7 +19,7 @@ pub(super) struct Selection<'a> {
 
 impl Selection<'_> {
     /// Returns the follower to read from, or `None` to read from the leader.
-    pub fn choose(&self, leader: i32, followers: &[ReadableFollower]) -> Option<i32> {
+    pub fn choose(&self, leader: NodeId, followers: &[ReadableFollower]) -> Option<NodeId> {
         if self.is_near(leader) {
             return None;
         }
@@ -27,7 +28,7 @@ impl Selection<'_> {
         best.map(|follower| follower.broker)
     }
 
-    fn is_near(&self, broker: i32) -> bool {
+    fn is_near(&self, broker: NodeId) -> bool {
         self.image.broker(broker).is_some_and(|broker| {
             broker.rack.as_deref() == Some(self.rack) && broker.endpoint(self.listener).is_some()
         })
@@ -46,7 +47,7 @@ mod tests {
     use crate::api::records::fetch;
     use crate::fixture::{BROKER, Fixture, append, batch, context, follow};
 
-    fn broker((broker_id, rack): (i32, &str)) -> MetadataRecord {
+    fn broker(broker_id: i32, rack: &str) -> MetadataRecord {
         let endpoint = BrokerEndpoint { name: "PLAINTEXT".to_owned(), ..Default::default() };
         MetadataRecord::RegisterBroker(RegisterBrokerRecord {
             broker_id,
@@ -58,8 +59,8 @@ mod tests {
 
     fn image() -> MetadataImage {
         let mut image = MetadataImage::empty();
-        for record in [(1, "a"), (2, "b"), (3, "b"), (4, "b"), (5, "c")].map(broker) {
-            image.apply(&record).expect("a record that fits");
+        for (id, rack) in [(1, "a"), (2, "b"), (3, "b"), (4, "b"), (5, "c")] {
+            image.apply(&broker(id, rack)).expect("a record that fits");
         }
         image
     }
@@ -89,7 +90,7 @@ mod tests {
     async fn fetches_from_another_rack_are_sent_to_the_follower_there() {
         let mut fixture = Fixture::new();
         fixture.create_replicated("a", 1, &[], &[BROKER, 2], &[BROKER, 2]);
-        fixture.apply([(BROKER, "a"), (2, "b")].map(broker));
+        fixture.apply([broker(BROKER, "a"), broker(2, "b")]);
         fixture.partition("a", 0).append(batch(&["x"]), append(1)).expect("leads");
         follow(&fixture.partition("a", 0), 2, 0, 1);
         assert_eq!(fetched(&fixture, "b").await, (-1, true), "not configured");
@@ -113,11 +114,13 @@ mod tests {
             log_end,
             lag: Duration::from_millis(lag),
         };
-        let followers = [follower(2, 9, 5), follower(3, 9, 2), follower(4, 8, 0)];
-        let choose =
-            |listener, rack| Selection { image: &image, listener, rack }.choose(1, &followers);
+        let followers =
+            [follower(NodeId(2), 9, 5), follower(NodeId(3), 9, 2), follower(NodeId(4), 8, 0)];
+        let choose = |listener, rack| {
+            Selection { image: &image, listener, rack }.choose(NodeId(1), &followers)
+        };
         assert_eq!(choose("PLAINTEXT", "a"), None, "the leader is there");
-        assert_eq!(choose("PLAINTEXT", "b"), Some(3), "as much as 2, and sooner");
+        assert_eq!(choose("PLAINTEXT", "b"), Some(NodeId(3)), "as much as 2, and sooner");
         assert_eq!(choose("PLAINTEXT", "c"), None, "no replica is there");
         assert_eq!(choose("INTERNAL", "b"), None, "the consumer can't reach them");
     }

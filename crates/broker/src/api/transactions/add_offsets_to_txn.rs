@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 
 use ottla_coordinator_runtime::partition_for;
+use ottla_ids::ProducerEpoch;
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_transaction_coordinator::{Body, Partitions, Producer, Response};
 use ottla_wire::ErrorCode;
@@ -50,7 +51,7 @@ async fn add(broker: &Broker, request: AddOffsetsToTxnRequest, index: i32) -> Er
     let producer = Producer {
         transactional_id: transactional_id.clone(),
         producer_id: request.producer_id,
-        producer_epoch: request.producer_epoch,
+        producer_epoch: ProducerEpoch(request.producer_epoch),
     };
     let partitions = Partitions::from([(OFFSETS_TOPIC.to_owned(), BTreeSet::from([index]))]);
     // Clients using `transaction.version` 2 do not send this request, because the offset commit

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use ottla_ids::ProducerEpoch;
 use ottla_security::acl::Operation;
 use ottla_transaction_coordinator::{Body, EPOCH_PER_TRANSACTION, Partitions, Producer, Response};
 use ottla_wire::ErrorCode;
@@ -120,7 +121,7 @@ async fn one(
     let producer = Producer {
         transactional_id: transaction.transactional_id.clone(),
         producer_id: transaction.producer_id,
-        producer_epoch: transaction.producer_epoch,
+        producer_epoch: ProducerEpoch(transaction.producer_epoch),
     };
     let client_version = match sender {
         Sender::Client(_) => 0,

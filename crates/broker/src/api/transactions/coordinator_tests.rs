@@ -1,5 +1,6 @@
 //! Request-level tests of transactional producers on a single broker.
 
+use ottla_ids::BrokerEpoch;
 use ottla_log::Isolation;
 use ottla_wire::ErrorCode;
 use ottla_wire::Records;
@@ -271,7 +272,7 @@ async fn offsets_committed_by_topic_name_do_not_apply_to_a_recreated_topic() {
     assert_eq!(client.end(&fixture, 5, true).await, ErrorCode::None);
     assert_eq!(completed(&fixture).await, "CompleteCommit");
     fixture.broker.stop_coordinating();
-    fixture.partitions().shutdown(1, 0);
+    fixture.partitions().shutdown(BrokerEpoch(1), 0);
 
     // The coordinator never sees the deletion.
     let mut later = self::fixture();

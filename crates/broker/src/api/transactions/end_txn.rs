@@ -5,6 +5,7 @@
 //! - v5: ending a transaction bumps the producer epoch, and the response contains the new epoch
 //!   (KIP-890)
 
+use ottla_ids::ProducerEpoch;
 use ottla_security::acl::Operation;
 use ottla_transaction_coordinator::{Body, EPOCH_PER_TRANSACTION, Producer, Response};
 use ottla_wire::ErrorCode;
@@ -32,7 +33,7 @@ pub(crate) async fn end_txn(
         producer: Producer {
             transactional_id: request.transactional_id.clone(),
             producer_id: request.producer_id,
-            producer_epoch: request.producer_epoch,
+            producer_epoch: ProducerEpoch(request.producer_epoch),
         },
         is_commit: request.committed,
         client_version: if has_epochs { EPOCH_PER_TRANSACTION } else { 0 },

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use ottla_coordinator_runtime::{GatheredRequest, GatheredRequests, partition_for};
+use ottla_ids::NodeId;
 use ottla_transaction_coordinator::{Partitions, Producer};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::add_partitions_to_txn_request::{
@@ -30,7 +31,7 @@ pub(super) enum Asked {
 
 /// A transaction coordinator on another broker.
 pub(super) struct OtherCoordinator<'a> {
-    broker: i32,
+    broker: NodeId,
     requests: &'a Arc<GatheredRequests<TransactionPartitions>>,
 }
 
@@ -80,7 +81,7 @@ pub(super) fn other_coordinator<'a>(
     let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let leader = topic.partition(partition_for(transactional_id, count))?.leader;
     let requests = &broker.transaction_partitions;
-    (leader >= 0 && leader != broker.node_id)
+    (leader.is_valid() && leader != broker.node_id)
         .then_some(OtherCoordinator { broker: leader, requests })
 }
 
@@ -111,7 +112,7 @@ fn transaction(
     AddPartitionsToTxnTransaction {
         transactional_id: producer.transactional_id.clone(),
         producer_id: producer.producer_id,
-        producer_epoch: producer.producer_epoch,
+        producer_epoch: producer.producer_epoch.0,
         verify_only: asked == Asked::Verify,
         topics: partitions.iter().map(topic).collect(),
         ..AddPartitionsToTxnTransaction::default()
@@ -145,6 +146,8 @@ fn answer(response: &AddPartitionsToTxnResponse, transactional_id: &str) -> Coor
 
 #[cfg(test)]
 mod tests {
+    use ottla_ids::ProducerEpoch;
+
     use std::collections::BTreeSet;
 
     use ottla_transaction_coordinator::{Partitions, Producer};
@@ -158,8 +161,11 @@ mod tests {
 
     #[test]
     fn only_a_check_leaves_the_transaction_as_it_is() {
-        let producer =
-            Producer { transactional_id: "id".to_owned(), producer_id: 7, producer_epoch: 2 };
+        let producer = Producer {
+            transactional_id: "id".to_owned(),
+            producer_id: 7,
+            producer_epoch: ProducerEpoch(2),
+        };
         let partitions = Partitions::from([("a".to_owned(), BTreeSet::from([0, 2]))]);
         let adds = transaction(&producer, &partitions, Asked::Add);
         assert!(!adds.verify_only);

@@ -43,9 +43,9 @@ impl ProducerIds {
 
 /// Asks the active controller to allocate and commit a block of producer IDs for this broker.
 pub(crate) async fn allocate_producer_ids(broker: &Broker) -> Result<Range<i64>, ErrorCode> {
-    let broker_epoch = broker.image().broker(broker.node_id).map_or(-1, |broker| broker.epoch);
+    let broker_epoch = broker.image().broker(broker.node_id).map_or(-1, |broker| broker.epoch.0);
     let request = AllocateProducerIdsRequest {
-        broker_id: broker.node_id,
+        broker_id: broker.node_id.0,
         broker_epoch,
         ..AllocateProducerIdsRequest::default()
     };

@@ -12,6 +12,7 @@
 use std::collections::HashMap;
 
 use ottla_group_coordinator::{Body, Response};
+use ottla_ids::ProducerEpoch;
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_transaction_coordinator::Producer;
 use ottla_wire::ErrorCode;
@@ -122,7 +123,7 @@ async fn commit(
     let producer = Producer {
         transactional_id: request.transactional_id.clone(),
         producer_id: request.producer_id,
-        producer_epoch: request.producer_epoch,
+        producer_epoch: ProducerEpoch(request.producer_epoch),
     };
     let support = match context.version {
         FIRST_VERSION_THAT_ADDS.. => ClientSupport::ImplicitPartitions,

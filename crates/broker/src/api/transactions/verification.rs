@@ -90,7 +90,7 @@ pub(crate) async fn verify(
             topic.insert(each.partition.index());
         }
     }
-    let begun = broker.clock.monotonic();
+    let begun = broker.clock.monotonic_time();
     let asks = !asked.is_empty();
     let is_missing = broker.image().topics.by_name(TRANSACTIONS_TOPIC).is_none();
     let answer = match (asked.is_empty(), adds) {
@@ -115,7 +115,7 @@ pub(crate) async fn verify(
             matches!(guard, Ok(Some(_))) && answer.of(each.partition) != ErrorCode::None
         };
         let refused = wanted.iter().zip(&given).filter(is_refused).count();
-        let took = broker.clock.monotonic().saturating_sub(begun);
+        let took = broker.clock.monotonic_time().duration_since(begun);
         broker.transactions.markers().metrics().verified(took, refused);
     }
     let judge = |(each, guard): (&Wanted<'_>, GuardResult)| {

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_coordinator_runtime::metrics::page;
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::client_metrics::Subscription;
 use ottla_metadata::config::{BrokerValues, Values};
+use ottla_time::MonotonicTime;
 use ottla_wire::messages::PushTelemetryRequest;
 use ottla_wire::records::compression::{Compression, CompressionType, compress};
 use ottla_wire::{ErrorCode, Uuid};
@@ -31,7 +33,7 @@ const CUMULATIVE: &[u8] = &[0x10, 2, 0x18, 1];
 /// A broker with both exporters, and its clock.
 struct Harness {
     metrics: Arc<ClientMetrics>,
-    now: Duration,
+    now: MonotonicTime,
 }
 
 fn values(pairs: &[(&str, &str)]) -> Values {
@@ -69,8 +71,9 @@ impl Harness {
             ("ottla.http.listener", "127.0.0.1:0"),
             ("ottla.client.metrics.otlp.endpoint", "http://127.0.0.1:0"),
         ]);
-        let values = BrokerValues::new(Arc::new(file), 1, &MetadataImage::empty());
-        let harness = Self { metrics: Arc::new(ClientMetrics::new(&values)), now: Duration::ZERO };
+        let values = BrokerValues::new(Arc::new(file), NodeId(1), &MetadataImage::empty());
+        let harness =
+            Self { metrics: Arc::new(ClientMetrics::new(&values)), now: MonotonicTime::ZERO };
         harness.configure(prefixes, "");
         harness
     }

@@ -68,7 +68,7 @@ impl<'a> Originals<'a> {
 
     fn warn(&self, offset: i64, error: &BatchError) {
         tracing::warn!(
-            topic = %self.leader.partition().topic(), partition = self.leader.id().1, offset, %error,
+            topic = %self.leader.partition().topic(), partition = self.leader.id().partition, offset, %error,
             "cannot read a record: its dead-letter record has headers only"
         );
     }

@@ -4,6 +4,7 @@
 
 use std::fmt;
 
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::BrokerValues;
 
@@ -17,7 +18,7 @@ const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
 pub(super) struct Destination {
     pub partition: i32,
     /// -1 if there is no leader.
-    pub leader: i32,
+    pub leader: NodeId,
     pub batch_bytes_max: usize,
 }
 
@@ -65,7 +66,7 @@ pub(super) fn destination(
         return Err(Unfit::NotEnabled);
     }
     let partition = source_partition % i32::try_from(topic.partitions.len().max(1)).unwrap_or(1);
-    let leader = topic.partition(partition).map_or(-1, |partition| partition.leader);
+    let leader = topic.partition(partition).map_or(NodeId::NONE, |partition| partition.leader);
     let batch_bytes_max = own("max.message.bytes")
         .and_then(|bytes| bytes.parse().ok())
         .unwrap_or_else(|| broker.size("message.max.bytes"));

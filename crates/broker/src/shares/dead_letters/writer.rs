@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::{BrokerValues, DeadLetterConfig};
 use ottla_replicas::{ReplicaManager, Until, Waiter};
@@ -27,7 +28,7 @@ use super::topic::{Destination, ENABLE, Unfit, destination};
 use crate::internal_topics::TopicCreator;
 use crate::producer::{OutgoingBatch, Producer};
 use crate::shares::ShareLeader;
-use crate::shares::retries::Retries;
+use crate::shares::retries;
 
 /// Maximum number of offset ranges considered for one batch.
 const RANGES_MAX: usize = 1_000;
@@ -54,7 +55,7 @@ const DROPS: JobKind = JobKind {
 
 /// Writes the dead-letter records for all share partitions on a broker.
 pub(crate) struct DeadLetterWriter {
-    node_id: i32,
+    node_id: NodeId,
     producer: Producer,
     topics: TopicCreator,
     clock: Arc<dyn Clock>,
@@ -92,7 +93,7 @@ impl fmt::Display for Failure {
 
 impl DeadLetterWriter {
     pub fn new(
-        node_id: i32,
+        node_id: NodeId,
         replicas: &Arc<ReplicaManager>,
         topics: TopicCreator,
         clock: Arc<dyn Clock>,
@@ -132,7 +133,7 @@ impl DeadLetterWriter {
     /// longer the leader.
     pub(in crate::shares) async fn serve(&self, leader: &ShareLeader) {
         let job = self.jobs.job(&WRITES);
-        let mut retries = Retries::default();
+        let mut backoff = retries::BACKOFF;
         loop {
             // Each attempt uses the group's current settings.
             let (given_up, config) = leader.given_up(RANGES_MAX).await;
@@ -164,17 +165,17 @@ impl DeadLetterWriter {
                     drop(joined);
                     let error = format!("cannot write to topic {}: {failure}", config.topic);
                     tracing::warn!(
-                        group = %leader.group_id(), topic = %leader.partition().topic(), partition = leader.id().1,
+                        group = %leader.group_id(), topic = %leader.partition().topic(), partition = leader.id().partition,
                         "dead-letter records are delayed, will retry: {error}"
                     );
                     job.failed(leader, error);
-                    retries.pause_without_limit(self.random.as_ref()).await;
+                    retries::pause(&mut backoff, self.random.as_ref()).await;
                     continue;
                 }
                 Err(failure) => self.drop_records(leader, &given_up, config, &failure),
             }
             job.succeeded(leader);
-            retries = Retries::default();
+            backoff.reset();
         }
     }
 
@@ -188,7 +189,7 @@ impl DeadLetterWriter {
     ) {
         let error = format!("cannot write to topic {}: {failure}", config.topic);
         let topic = leader.partition().topic();
-        let partition = leader.id().1;
+        let partition = leader.id().partition;
         tracing::error!(
             group = %leader.group_id(), %topic, partition, offsets = %offsets(given_up),
             "records are archived without dead-letter records: {error}"
@@ -206,10 +207,10 @@ impl DeadLetterWriter {
         config: &DeadLetterConfig,
     ) -> Result<Vec<GivenUp>, Failure> {
         let Destination { partition, leader: broker, batch_bytes_max } =
-            self.destination(&config.topic, leader.id().1).await?;
+            self.destination(&config.topic, leader.id().partition).await?;
         let group_id = leader.group_id();
         let topic = leader.partition().topic();
-        let origin = Origin { group_id, topic, partition: leader.id().1 };
+        let origin = Origin { group_id, topic, partition: leader.id().partition };
         let now_ms = self.clock.now_ms();
         let mut letters = DeadLetterBatch::new(origin, now_ms, batch_bytes_max);
         let taken = fill(&mut letters, leader, given_up, config)?;
@@ -258,7 +259,7 @@ fn fill(
             match added {
                 Added::Whole => {}
                 Added::HeadersOnly => tracing::warn!(
-                    topic = %leader.partition().topic(), partition = leader.id().1, offset,
+                    topic = %leader.partition().topic(), partition = leader.id().partition, offset,
                     "a dead-letter record has headers only: the original exceeds \
                      max.message.bytes of topic {}",
                     config.topic

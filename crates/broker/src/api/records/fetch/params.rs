@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::Isolation;
 use ottla_metadata::MetadataImage;
 use ottla_replicas::fetch_session::{PartitionKey, SessionRequest, TopicKey};
@@ -20,8 +21,8 @@ const FIRST_WITH_RACK: i16 = 11;
 
 /// The parameters that apply to all partitions in the request.
 pub(super) struct FetchParams {
-    pub replica: Option<i32>,
-    pub replica_epoch: i64,
+    pub replica: Option<NodeId>,
+    pub replica_epoch: BrokerEpoch,
     pub version: i16,
     pub isolation: Isolation,
     /// The consumer's rack, if the consumer may be redirected to a follower in that rack.
@@ -45,7 +46,7 @@ impl FetchParams {
             -1 => request.replica_state.replica_id,
             replica_id => replica_id,
         };
-        let replica = (replica_id >= 0).then_some(replica_id);
+        let replica = (replica_id >= 0).then_some(NodeId(replica_id));
         let isolation = match (replica, request.isolation_level) {
             (Some(_), 0 | 1) => Isolation::LogEnd,
             (None, 0) => Isolation::HighWatermark,
@@ -67,7 +68,7 @@ impl FetchParams {
         let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
         Some(Self {
             replica,
-            replica_epoch: request.replica_state.replica_epoch,
+            replica_epoch: BrokerEpoch(request.replica_state.replica_epoch),
             version: context.version,
             isolation,
             rack: rack.cloned(),
@@ -129,8 +130,8 @@ pub(super) fn session_request(request: FetchRequest, version: i16) -> SessionReq
     }
 }
 
-fn epoch(raw: i32) -> Option<i32> {
-    (raw >= 0).then_some(raw)
+fn epoch(raw: i32) -> Option<LeaderEpoch> {
+    (raw >= 0).then_some(LeaderEpoch(raw))
 }
 
 /// Resolves a topic name or ID to a name.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_replicas::fetch_session::TopicKey;
 use ottla_replicas::fetch_session::context::PartitionToRead;
@@ -25,7 +26,7 @@ pub(super) struct FoundRecords {
     pub fetched: Fetched,
     pub tier: Tier,
     /// The follower that the consumer should read from instead.
-    pub preferred_replica: Option<i32>,
+    pub preferred_replica: Option<NodeId>,
 }
 
 /// Reads every partition once, in order, within the size limits. Returns the number of bytes found.

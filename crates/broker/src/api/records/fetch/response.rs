@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_ids::NodeId;
 use ottla_log::FileSlice;
 use ottla_replicas::fetch_session::{PartitionKey, ReportedState, TopicKey};
 use ottla_replicas::{Counters, Fetched, Partition};
@@ -64,7 +65,7 @@ pub(super) fn part(
                 aborted.collect()
             });
             let diverging_epoch = diverging.map(|end| EpochEndOffset {
-                epoch: end.leader_epoch,
+                epoch: end.leader_epoch.0,
                 end_offset: end.end_offset,
                 ..EpochEndOffset::default()
             });
@@ -74,7 +75,7 @@ pub(super) fn part(
                 last_stable_offset: offsets.last_stable,
                 log_start_offset: offsets.log_start,
                 diverging_epoch: diverging_epoch.unwrap_or_default(),
-                preferred_read_replica: preferred_replica.unwrap_or(-1),
+                preferred_read_replica: preferred_replica.unwrap_or(NodeId::NONE).0,
                 aborted_transactions: aborted,
                 records: Some(Records::Bytes(Bytes::new())),
                 ..PartitionData::default()
@@ -123,8 +124,11 @@ pub(super) fn assemble(
         if params.version >= 16 && names_leader(part.data.error_code) {
             let name = part.topic.as_deref().unwrap_or_default();
             let (leader_id, leader_epoch) = leaders.leader(name, key.partition);
-            part.data.current_leader =
-                LeaderIdAndEpoch { leader_id, leader_epoch, ..Default::default() };
+            part.data.current_leader = LeaderIdAndEpoch {
+                leader_id: leader_id.0,
+                leader_epoch: leader_epoch.0,
+                ..Default::default()
+            };
         }
         if let Some(slice) = part.slice {
             count_out(part.partition.as_deref(), params, slice.len());
@@ -154,7 +158,7 @@ pub(super) fn assemble(
     // Followers already know the brokers' endpoints.
     let nodes = if params.replica.is_none() { leaders.into_nodes() } else { Vec::new() };
     let node_endpoints = nodes.into_iter().map(|node| NodeEndpoint {
-        node_id: node.id,
+        node_id: node.id.0,
         host: node.host,
         port: node.port,
         rack: node.rack,

@@ -1,12 +1,12 @@
 //! Validates and applies the acknowledgments in a request, and collects their results.
 
 use ottla_share_partition::{AcknowledgeType, Acknowledgement, Refusal};
-use ottla_wire::ErrorCode;
+use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::sync::oneshot;
 
 use super::topics::Topics;
 use crate::broker::Broker;
-use crate::shares::{Acknowledged, Member, PartitionId};
+use crate::shares::{Acknowledged, Member};
 
 /// A contiguous offset range with either one acknowledgment type or one type per offset.
 pub(super) struct AcknowledgedRange<'a> {
@@ -17,19 +17,19 @@ pub(super) struct AcknowledgedRange<'a> {
 
 /// The acknowledgments for one partition.
 pub(super) struct PartitionAcknowledgements<'a> {
-    pub id: PartitionId,
+    pub id: TopicIdPartition,
     pub batches: Vec<AcknowledgedRange<'a>>,
 }
 
 /// The result for one partition.
 pub(super) struct AcknowledgeResult {
-    pub id: PartitionId,
+    pub id: TopicIdPartition,
     pub code: ErrorCode,
     pub message: Option<String>,
 }
 
 /// Acknowledgment results, some of which may still be waiting to be persisted.
-pub(super) struct Acknowledging(Vec<(PartitionId, Pending)>);
+pub(super) struct Acknowledging(Vec<(TopicIdPartition, Pending)>);
 
 enum Pending {
     Done(ErrorCode, Option<String>),
@@ -61,7 +61,7 @@ pub(super) fn acknowledge(
 fn take_in(
     broker: &Broker,
     member: &Member,
-    id: PartitionId,
+    id: TopicIdPartition,
     given: &[Acknowledgement],
 ) -> Pending {
     let failed = |code: ErrorCode| Pending::Done(code, Some(code.message().to_owned()));

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use ottla_ids::BrokerEpoch;
 use ottla_log::Isolation;
 use ottla_metadata::ResourceType;
 use ottla_replicas::fixture::remote::{Bucket, TIERED, offload};
@@ -88,7 +89,7 @@ impl Queue {
         };
         let fetch = Fetch {
             replica: None,
-            replica_epoch: -1,
+            replica_epoch: BrokerEpoch::NONE,
             only_from_leader: true,
             isolation: Isolation::HighWatermark,
             bytes_left: usize::MAX,
@@ -168,7 +169,7 @@ async fn the_next_leader_writes_letters_that_the_former_one_could_not() {
     put(&queue.fixture, &["x"]);
     assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
     queue.fetch(&[(0, 0, REJECT)], 0).await;
-    let node_id = queue.fixture.broker.node_id;
+    let node_id = queue.fixture.broker.node_id.0;
     for (topic_id, leader) in [(queue.topic_id, 7), (letters, node_id), (queue.topic_id, node_id)] {
         queue.fixture.lead_elsewhere(topic_id, leader);
     }
@@ -247,7 +248,7 @@ async fn dead_letters_are_retried_and_listed_while_their_topic_is_unavailable() 
     assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
     assert_eq!(queue.fetch(&[(0, 0, REJECT)], 120_000).await, []);
     assert_eq!(queue.failing_jobs(), ["dead-letter-write g (a-0)"]);
-    queue.fixture.lead_elsewhere(letters, queue.fixture.broker.node_id);
+    queue.fixture.lead_elsewhere(letters, queue.fixture.broker.node_id.0);
     assert_eq!(queue.fetch(&[], 20_000).await, []);
     assert_eq!(queue.letters(), ["null a 0 0 g 1 Offset rejected by client."]);
     assert!(queue.failing_jobs().is_empty());
@@ -281,7 +282,7 @@ async fn dropped_records_are_listed_until_the_setting_changes_or_a_write_succeed
 async fn unavailable_share_coordinator_is_listed_until_it_is_back() {
     let mut queue = Queue::with(&[]).await;
     let states = queue.fixture.partition(SHARE_STATE_TOPIC, 0).topic_id();
-    let node_id = queue.fixture.broker.node_id;
+    let node_id = queue.fixture.broker.node_id.0;
     put(&queue.fixture, &["x"]);
     // First the load fails, then a write.
     for (given, expected) in [(&[][..], (0, 0, 1)), (&[(0, 0, ACCEPT)][..], (0, 0, 2))] {
@@ -326,7 +327,7 @@ async fn recreated_topic_has_none_of_the_state_of_the_deleted_one() {
 #[tokio::test]
 async fn offsets_set_in_a_later_leader_epoch_are_not_taken_for_a_truncated_log() {
     let mut queue = Queue::with(&[]).await;
-    queue.fixture.lead_elsewhere(queue.topic_id, queue.fixture.broker.node_id);
+    queue.fixture.lead_elsewhere(queue.topic_id, queue.fixture.broker.node_id.0);
     for round in 0..3 {
         put(&queue.fixture, &["x"]);
         // After the reset, the state has leader epoch 0 even though it contains batches from the

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_replicas::{Counters, Registration, Until, Waiter};
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::ShareFetchRequest;
+use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
 
 use super::topics::Topics;
 use crate::broker::Broker;
 use crate::request::RequestContext;
-use crate::shares::{AcquiredRecords, Member, OpenedSession, PartitionId, ShareFetch, ShareLeader};
+use crate::shares::{AcquiredRecords, Member, OpenedSession, ShareFetch, ShareLeader};
 
 /// The acquire mode in which the requested number of records is a strict limit (KIP-1206).
 const EXACT: i8 = 1;
@@ -28,7 +28,7 @@ pub(super) struct Wanted {
 
 /// The outcome for one partition, which is `Ok(None)` if there are no records.
 pub(super) struct Reading {
-    pub id: PartitionId,
+    pub id: TopicIdPartition,
     pub outcome: Result<Option<AcquiredRecords>, ErrorCode>,
 }
 
@@ -95,7 +95,7 @@ pub(super) async fn read(
 }
 
 /// A share partition, or the reason why the member can't read it here.
-type Led = (PartitionId, Result<Arc<ShareLeader>, ErrorCode>);
+type Led = (TopicIdPartition, Result<Arc<ShareLeader>, ErrorCode>);
 
 /// Looks up the request's share partitions, and starts loading any that have not been fetched from
 /// yet.
@@ -103,13 +103,13 @@ fn leaders(
     broker: &Broker,
     context: &RequestContext,
     member: &Member,
-    partitions: &[PartitionId],
+    partitions: &[TopicIdPartition],
 ) -> Vec<Led> {
     let image = broker.image();
     let mut topics = Topics::new(broker, context, &image);
-    let mut leader = |id: PartitionId| {
+    let mut leader = |id: TopicIdPartition| {
         let partition = topics.find(id)?;
-        broker.share_leader(&member.group_id, id.0, &partition)
+        broker.share_leader(&member.group_id, id.topic_id, &partition)
     };
     partitions.iter().map(|id| (*id, leader(*id))).collect()
 }

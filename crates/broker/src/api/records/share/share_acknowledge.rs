@@ -3,11 +3,11 @@
 //! The response is sent once the acknowledgments are persisted. Epoch -1 closes the share session.
 //! Version 2 adds lock renewal.
 
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::share_acknowledge_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse,
 };
 use ottla_wire::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use ottla_wire::{ErrorCode, TopicIdPartition};
 
 use super::acknowledgements::{AcknowledgedRange, PartitionAcknowledgements, acknowledge};
 use super::caller::member;
@@ -49,7 +49,7 @@ pub(crate) async fn share_acknowledge(
     let mut leaders = Leaders::new(&broker.replicas, &image, &context.connection.listener);
     let mut responses: Vec<ShareAcknowledgeTopicResponse> = Vec::new();
     for result in results {
-        let (topic_id, partition_index) = result.id;
+        let TopicIdPartition { topic_id, partition: partition_index } = result.id;
         let mut data = PartitionData {
             partition_index,
             error_code: result.code.code(),
@@ -57,8 +57,11 @@ pub(crate) async fn share_acknowledge(
             ..PartitionData::default()
         };
         if let Some((leader_id, leader_epoch)) = leaders.named(result.code, result.id) {
-            data.current_leader =
-                LeaderIdAndEpoch { leader_id, leader_epoch, ..LeaderIdAndEpoch::default() };
+            data.current_leader = LeaderIdAndEpoch {
+                leader_id: leader_id.0,
+                leader_epoch: leader_epoch.0,
+                ..LeaderIdAndEpoch::default()
+            };
         }
         match responses.iter_mut().find(|topic| topic.topic_id == topic_id) {
             Some(topic) => topic.partitions.push(data),
@@ -70,7 +73,7 @@ pub(crate) async fn share_acknowledge(
         }
     }
     let node_endpoints = leaders.into_nodes().into_iter().map(|node| NodeEndpoint {
-        node_id: node.id,
+        node_id: node.id.0,
         host: node.host,
         port: node.port,
         rack: node.rack,
@@ -87,7 +90,7 @@ pub(crate) async fn share_acknowledge(
 fn given(request: &ShareAcknowledgeRequest) -> Vec<PartitionAcknowledgements<'_>> {
     let partitions = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| PartitionAcknowledgements {
-            id: (topic.topic_id, partition.partition_index),
+            id: TopicIdPartition::new(topic.topic_id, partition.partition_index),
             batches: partition
                 .acknowledgement_batches
                 .iter()

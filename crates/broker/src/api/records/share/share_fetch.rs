@@ -12,7 +12,7 @@ use ottla_wire::messages::share_fetch_response::{
     ShareFetchableTopicResponse,
 };
 use ottla_wire::messages::{ShareFetchRequest, ShareFetchResponse};
-use ottla_wire::{ApiKey, ErrorCode, Records};
+use ottla_wire::{ApiKey, ErrorCode, Records, TopicIdPartition};
 
 use super::acknowledgements::{
     AcknowledgeResult, AcknowledgedRange, PartitionAcknowledgements, acknowledge,
@@ -23,7 +23,7 @@ use super::topics::Topics;
 use crate::api::records::leaders::Leaders;
 use crate::broker::Broker;
 use crate::request::RequestContext;
-use crate::shares::{FINAL_EPOCH, OpenedSession, PartitionId, SessionRequest};
+use crate::shares::{FINAL_EPOCH, OpenedSession, SessionRequest};
 
 /// A response and the file slices that its record slots refer to.
 #[derive(Debug, Default)]
@@ -93,12 +93,14 @@ pub(crate) async fn share_fetch(
 
 fn session_request(context: &RequestContext, request: &ShareFetchRequest) -> SessionRequest {
     let added = request.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index))
+        topic
+            .partitions
+            .iter()
+            .map(|partition| TopicIdPartition::new(topic.topic_id, partition.partition_index))
     });
-    let forgotten = request
-        .forgotten_topics_data
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.topic_id, *partition)));
+    let forgotten = request.forgotten_topics_data.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|partition| TopicIdPartition::new(topic.topic_id, *partition))
+    });
     SessionRequest {
         epoch: request.share_session_epoch,
         connection: context.connection.id,
@@ -113,7 +115,7 @@ fn given(request: &ShareFetchRequest) -> Vec<PartitionAcknowledgements<'_>> {
         let partitions = topic.partitions.iter();
         let acknowledged = partitions.filter(|each| !each.acknowledgement_batches.is_empty());
         acknowledged.map(|partition| PartitionAcknowledgements {
-            id: (topic.topic_id, partition.partition_index),
+            id: TopicIdPartition::new(topic.topic_id, partition.partition_index),
             batches: partition
                 .acknowledgement_batches
                 .iter()
@@ -140,7 +142,7 @@ fn assemble(
     let image = broker.image();
     let mut leaders = Leaders::new(&broker.replicas, &image, &context.connection.listener);
     let mut slices = Vec::new();
-    let mut parts: Vec<(PartitionId, PartitionData)> = Vec::new();
+    let mut parts: Vec<(TopicIdPartition, PartitionData)> = Vec::new();
     for Reading { id, outcome } in readings {
         let mut data = empty(id);
         match outcome {
@@ -164,7 +166,7 @@ fn assemble(
         }
         parts.push((id, data));
     }
-    let mut places: HashMap<PartitionId, usize> =
+    let mut places: HashMap<TopicIdPartition, usize> =
         parts.iter().enumerate().map(|(at, (id, _))| (*id, at)).collect();
     for AcknowledgeResult { id, code, message } in acknowledged {
         let at = *places.entry(id).or_insert_with(|| {
@@ -180,20 +182,23 @@ fn assemble(
         let codes = [data.error_code, data.acknowledge_error_code].map(ErrorCode::from_code);
         let leader = codes.into_iter().find_map(|code| leaders.named(code, id));
         if let Some((leader_id, leader_epoch)) = leader {
-            data.current_leader =
-                LeaderIdAndEpoch { leader_id, leader_epoch, ..LeaderIdAndEpoch::default() };
+            data.current_leader = LeaderIdAndEpoch {
+                leader_id: leader_id.0,
+                leader_epoch: leader_epoch.0,
+                ..LeaderIdAndEpoch::default()
+            };
         }
-        match responses.iter_mut().find(|topic| topic.topic_id == id.0) {
+        match responses.iter_mut().find(|topic| topic.topic_id == id.topic_id) {
             Some(topic) => topic.partitions.push(data),
             None => responses.push(ShareFetchableTopicResponse {
-                topic_id: id.0,
+                topic_id: id.topic_id,
                 partitions: vec![data],
                 ..ShareFetchableTopicResponse::default()
             }),
         }
     }
     let node_endpoints = leaders.into_nodes().into_iter().map(|node| NodeEndpoint {
-        node_id: node.id,
+        node_id: node.id.0,
         host: node.host,
         port: node.port,
         rack: node.rack,
@@ -207,9 +212,9 @@ fn assemble(
     ShareFetchOutput { response, slices }
 }
 
-fn empty((_, partition_index): PartitionId) -> PartitionData {
+fn empty(id: TopicIdPartition) -> PartitionData {
     PartitionData {
-        partition_index,
+        partition_index: id.partition,
         records: Some(Records::Bytes(bytes::Bytes::new())),
         ..PartitionData::default()
     }

@@ -6,11 +6,10 @@ use std::sync::Arc;
 use ottla_metadata::MetadataImage;
 use ottla_replicas::Partition;
 use ottla_security::acl::Operation;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 
 use crate::broker::Broker;
 use crate::request::RequestContext;
-use crate::shares::PartitionId;
 
 /// The topics of a request, each looked up once.
 pub(super) struct Topics<'a> {
@@ -26,7 +25,8 @@ impl<'a> Topics<'a> {
     }
 
     /// Returns the partition if the member may read it.
-    pub fn find(&mut self, (topic_id, index): PartitionId) -> Result<Arc<Partition>, ErrorCode> {
+    pub fn find(&mut self, id: TopicIdPartition) -> Result<Arc<Partition>, ErrorCode> {
+        let TopicIdPartition { topic_id, partition: index } = id;
         let broker = self.broker;
         let context = self.context;
         let image = self.image;
