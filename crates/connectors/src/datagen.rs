@@ -35,18 +35,18 @@ impl Connector for Datagen {
     }
 
     fn version(&self) -> &'static str {
-        crate::VERSION
+        ottla_connectors_common::VERSION
     }
 
     fn config(&self) -> ConfigDef {
         ConfigDef::new([
-            ConfigKey::new(TOPIC, ConfigType::String, "Topic for the records.")
+            ConfigKey::new(TOPIC, ConfigType::String, "Topic to write the records to.")
                 .importance(Importance::High)
                 .check(checks::non_empty),
             ConfigKey::new(
                 QUICKSTART,
                 ConfigType::String,
-                "Kind of records: clickstream, orders or pageviews.",
+                "Type of records to generate: clickstream, orders or pageviews.",
             )
             .or("pageviews")
             .importance(Importance::High)

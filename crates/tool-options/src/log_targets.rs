@@ -4,11 +4,20 @@ use std::borrow::Cow;
 
 /// Pairs of former and current names. If one name is a prefix of another, the longer name comes
 /// first.
-pub const FORMER: [(&str, &str); 34] = [
+const FORMER: &[(&str, &str)] = &[
     ("ottla_broker::security", "ottla_broker::authorization"),
     ("ottla_cluster::connection", "ottla_connection"),
     ("ottla_cluster", "ottla_client_core"),
     ("ottla_command_line", "ottla_tool_options"),
+    ("ottla_connectors::cdc", "ottla_connectors_cdc"),
+    ("ottla_connectors::clickhouse", "ottla_connectors_clickhouse"),
+    ("ottla_connectors::jdbc", "ottla_connectors_jdbc"),
+    ("ottla_connectors::mongodb", "ottla_connectors_mongodb"),
+    ("ottla_connectors::mysql", "ottla_connectors_mysql"),
+    ("ottla_connectors::opensearch", "ottla_connectors_opensearch"),
+    ("ottla_connectors::postgres", "ottla_connectors_postgres"),
+    ("ottla_connectors::redis", "ottla_connectors_redis"),
+    ("ottla_connectors::s3", "ottla_connectors_s3"),
     ("ottla_console", "ottla_web_console"),
     ("ottla_coordination::kind", "ottla_coordinator_runtime::shard"),
     ("ottla_coordination::shards", "ottla_coordinator_runtime::runtime"),
@@ -35,6 +44,7 @@ pub const FORMER: [(&str, &str); 34] = [
     ("ottla_node::upkeep", "ottla_node::scheduler"),
     ("ottla_node::vitals", "ottla_node::health"),
     ("ottla_remote_log", "ottla_tiered"),
+    ("ottla_replicas::log_store", "ottla_replicas::object_storage"),
     ("ottla_service", "ottla_state_topic"),
     ("ottla_table_server", "ottla_iceberg_server"),
     ("ottla_terminal", "ottla_tool_options"),
@@ -52,6 +62,16 @@ pub fn present(target: &str) -> Cow<'_, str> {
     renamed.map_or(Cow::Borrowed(target), Cow::Owned)
 }
 
+/// Returns the former names of a log target.
+pub fn former_names(target: &str) -> impl Iterator<Item = String> {
+    FORMER
+        .iter()
+        .filter_map(move |(former, current)| {
+            Some(format!("{former}{}", target.strip_prefix(current)?))
+        })
+        .filter(move |name| present(name) == target)
+}
+
 /// Replaces former target names in an `OTTLA_LOG` filter, a comma-separated list of `target=level`
 /// items.
 #[must_use]
@@ -67,6 +87,8 @@ mod tests {
     fn former_targets_in_filters_are_replaced() {
         for (given, wanted) in [
             ("info", "info"),
+            ("ottla_connectors,ottla_connectors::s3", "ottla_connectors,ottla_connectors_s3"),
+            ("ottla_replicas::log_store::jobs", "ottla_replicas::object_storage::jobs"),
             ("ottla_journal=warn,ottla_journal::gathered", "ottla_wal=warn,ottla_wal::buffer"),
             ("ottla_console,ottla_console_tools", "ottla_web_console,ottla_console_tools"),
             ("ottla_log_store::journal=debug", "ottla_diskless::journal=debug"),

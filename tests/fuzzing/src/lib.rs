@@ -4,16 +4,16 @@
 //! A function panics only if it finds a bug. It returns true if the parser accepted the input, so that a test can tell
 //! that its samples are valid and that its mutations get past the first check.
 
-use ottla_connectors::mongodb::bson::{Bson, Document, Style};
-use ottla_connectors::mysql::binlog::{Body, Decoder, Rows, Value, json_text, patched_json_text};
-use ottla_connectors::mysql::client::{Flavor, MySqlError};
+use ottla_connectors_mongodb::bson::{Bson, Document, Style};
+use ottla_connectors_mysql::binlog::{Body, Decoder, Rows, Value, json_text, patched_json_text};
+use ottla_connectors_mysql::client::{Flavor, MySqlError};
 use ottla_file_formats::avro::Reader;
 use ottla_registry::schema::avro::AvroSchema;
 use ottla_security::stores::{KeystoreConfig, TruststoreConfig};
 use ottla_serializers::avro::{Form, decode};
 use ottla_sql::parser::{self, NamedTypes};
 
-pub use ottla_connectors::fuzzing::pgoutput;
+pub use ottla_connectors_postgres::fuzzing::pgoutput;
 pub use ottla_diskless::fuzzing::{journal_index, manifest as snapshot_manifest};
 pub use ottla_iceberg::fuzzing::manifest_list as iceberg_manifest;
 pub use ottla_tiered::fuzzing::manifest as segment_manifest;
@@ -72,7 +72,7 @@ fn binlog_values(rows: &Rows) -> Result<(), MySqlError> {
 pub fn mysql_ddl(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let accepted = [false, true]
-        .map(|is_mariadb| ottla_connectors::fuzzing::mysql_ddl(text.lines(), is_mariadb));
+        .map(|is_mariadb| ottla_connectors_mysql::fuzzing::mysql_ddl(text.lines(), is_mariadb));
     accepted.contains(&true)
 }
 

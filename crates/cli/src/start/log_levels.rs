@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use ottla_node::{LogLevels, ROOT};
-use ottla_tool_options::log_targets::{FORMER, present, present_filter};
+use ottla_tool_options::log_targets::{former_names, present, present_filter};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -14,14 +14,25 @@ use super::log_bounds::{BoundedFields, RateLimitedFormat};
 use super::output::Output;
 
 /// The log targets of the server's components. Their submodules are also valid targets.
-/// `ottla_audit` logs authorization decisions.
-const PARTS: [&str; 25] = [
+/// `ottla_audit` logs authorization decisions. Targets match by prefix, so `ottla_connectors` also
+/// controls every `ottla_connectors_*` crate.
+const PARTS: &[&str] = &[
     "ottla",
     "ottla_audit",
     "ottla_broker",
     "ottla_connect",
     "ottla_connection",
     "ottla_connectors",
+    "ottla_connectors_cdc",
+    "ottla_connectors_clickhouse",
+    "ottla_connectors_common",
+    "ottla_connectors_jdbc",
+    "ottla_connectors_mongodb",
+    "ottla_connectors_mysql",
+    "ottla_connectors_opensearch",
+    "ottla_connectors_postgres",
+    "ottla_connectors_redis",
+    "ottla_connectors_s3",
     "ottla_coordinator_runtime",
     "ottla_diskless",
     "ottla_http_server",
@@ -117,15 +128,12 @@ impl LogLevels for Levels {
             nearest.or_else(|| own.get_key_value(ROOT)).map(|(_, level)| level.clone())
         };
         let mut all = own.clone();
-        for part in PARTS {
+        for &part in PARTS {
             let level = effective(part).unwrap_or_else(|| "INFO".to_owned());
             all.entry(part.to_owned()).or_insert(level);
         }
-        let parts = FORMER.iter().filter(|(_, present)| PARTS.contains(present));
-        for (former, present) in parts {
-            if let Some(level) = all.get(*present).cloned() {
-                all.insert((*former).to_owned(), level);
-            }
+        for (target, level) in all.clone() {
+            all.extend(former_names(&target).map(|name| (name, level.clone())));
         }
         all
     }
@@ -198,6 +206,29 @@ mod tests {
         assert_eq!(shown("ottla_hosting").as_deref(), Some("WARN"));
         levels.set("ottla_hosting", None);
         assert_eq!(shown("ottla_replicas").as_deref(), Some("INFO"));
+    }
+
+    #[test]
+    fn connector_loggers_control_the_connector_crates() {
+        let start = Targets::new().with_default(Level::INFO);
+        let levels = Levels { own: Mutex::new(levels_of(&start)), apply: Box::new(|_| ()) };
+        let logs = |target, level| targets_of(&levels.own()).would_enable(target, &level);
+        for (logger, level) in [
+            ("ottla_connectors", Level::DEBUG),
+            ("ottla_connectors::postgres", Level::ERROR),
+            ("ottla_connectors::postgres::source", Level::WARN),
+        ] {
+            assert!(levels.exists(logger));
+            levels.set(logger, Some(level.as_str()));
+            // Connect's `/admin/loggers` looks up the name that the user sent.
+            assert_eq!(levels.all()[logger], level.as_str());
+            for event in [Level::ERROR, Level::WARN, Level::INFO, Level::DEBUG, Level::TRACE] {
+                let is_logged = logs("ottla_connectors_postgres::source::reader", event);
+                assert_eq!(is_logged, event <= level, "{logger} at {event}");
+            }
+        }
+        assert!(logs("ottla_connectors_mysql::source", Level::DEBUG));
+        assert_eq!(levels.all()["ottla_connectors::mysql"], "DEBUG");
     }
 
     #[test]

@@ -5,8 +5,8 @@ mod srv;
 
 use ottla_client::ConsumerRecord;
 use ottla_connect::api::config::{Properties, Settings};
-use ottla_connectors::mongodb::bson::{Bson, Document, Style};
-use ottla_connectors::mongodb::client::Deployment;
+use ottla_connectors_mongodb::bson::{Bson, Document, Style};
+use ottla_connectors_mongodb::client::Deployment;
 use tokio::runtime::Runtime;
 
 use crate::server::{Server, program};

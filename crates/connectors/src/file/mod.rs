@@ -16,10 +16,9 @@ mod single;
 mod sink;
 mod source;
 
+use ottla_connect_api::config::{ConfigKey, ConfigType, Importance, Properties};
 pub use sink::FileStreamSink;
 pub use source::FileStreamSource;
-
-use ottla_connect_api::config::{ConfigKey, ConfigType, Importance, Properties};
 
 const FILE: &str = "file";
 

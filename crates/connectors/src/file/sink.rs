@@ -25,7 +25,7 @@ impl Connector for FileStreamSink {
     }
 
     fn version(&self) -> &'static str {
-        crate::VERSION
+        ottla_connectors_common::VERSION
     }
 
     fn config(&self) -> ConfigDef {

@@ -71,7 +71,7 @@ impl Connector for FileStreamSource {
     }
 
     fn version(&self) -> &'static str {
-        crate::VERSION
+        ottla_connectors_common::VERSION
     }
 
     fn config(&self) -> ConfigDef {
@@ -79,7 +79,7 @@ impl Connector for FileStreamSource {
             file_key(
                 "File to read, a directory whose *.log files are followed, or a pattern such as /var/log/*.log.",
             ),
-            ConfigKey::new(TOPIC, ConfigType::String, "Topic for the lines.")
+            ConfigKey::new(TOPIC, ConfigType::String, "Topic to write the lines to.")
                 .importance(Importance::High)
                 .check(checks::non_empty),
             ConfigKey::new(BATCH_SIZE, ConfigType::Int, "Maximum number of lines per batch.")
@@ -120,7 +120,7 @@ impl SourceConnector for FileStreamSource {
             let offset = offsets.offset(&partition);
             let position = offset.as_ref().and_then(|offset| offset.get(POSITION)?.as_i64());
             let reader = Place::new(path, position.unwrap_or(0).max(0) as u64, offsets.all());
-            let task = FileSourceTask::start(Box::new(reader), lines_max, (topic, partition))?;
+            let task = FileSourceTask::start(Box::new(reader), lines_max, topic, partition)?;
             Ok(Box::new(task) as Box<dyn SourceTask>)
         })
     }
@@ -185,7 +185,8 @@ impl FileSourceTask {
     fn start(
         reader: Box<dyn LineReader>,
         lines_max: usize,
-        (topic, partition): (String, Json),
+        topic: String,
+        partition: Json,
     ) -> Result<Self, ConnectError> {
         let (sender, batches) = mpsc::channel(BATCHES_MAX);
         let (stop, stopped) = sync_channel(0);

@@ -38,7 +38,7 @@ impl Connector for HttpSource {
     }
 
     fn version(&self) -> &'static str {
-        crate::VERSION
+        ottla_connectors_common::VERSION
     }
 
     fn config(&self) -> ConfigDef {

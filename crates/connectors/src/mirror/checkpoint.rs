@@ -66,7 +66,12 @@ fn keys() -> Vec<ConfigKey> {
                     &["org.apache.kafka.connect.mirror.DefaultGroupFilter"],
                 )
             }),
-        key("refresh.groups.enabled", ConfigType::Boolean, "Look for new groups.").or("true"),
+        key(
+            "refresh.groups.enabled",
+            ConfigType::Boolean,
+            "Periodically check for new consumer groups.",
+        )
+        .or("true"),
         key(
             "refresh.groups.interval.seconds",
             ConfigType::Long,
@@ -86,8 +91,12 @@ fn keys() -> Vec<ConfigKey> {
             "Commit translated offsets on the target cluster, for groups without members there.",
         )
         .or("false"),
-        key("sync.group.offsets.interval.seconds", ConfigType::Long, "Time between two commits.")
-            .or("60"),
+        key(
+            "sync.group.offsets.interval.seconds",
+            ConfigType::Long,
+            "Interval between consumer group offset syncs.",
+        )
+        .or("60"),
         key(
             "checkpoints.topic.replication.factor",
             ConfigType::Short,
@@ -108,7 +117,7 @@ impl Connector for MirrorCheckpoint {
     }
 
     fn version(&self) -> &'static str {
-        crate::VERSION
+        ottla_connectors_common::VERSION
     }
 
     fn has_key(&self, _name: &str) -> bool {

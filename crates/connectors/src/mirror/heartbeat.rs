@@ -30,7 +30,7 @@ impl Connector for MirrorHeartbeat {
     }
 
     fn version(&self) -> &'static str {
-        crate::VERSION
+        ottla_connectors_common::VERSION
     }
 
     fn has_key(&self, _name: &str) -> bool {

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use ottla_client::admin::{CreateTopicsOptions, NewTopic};
-use ottla_client::{Admin, Consumer, ConsumerRecord, Error, ErrorCode, TopicPartition};
+use ottla_client::admin::NewTopic;
+use ottla_client::{Admin, Consumer, ConsumerRecord, Error, TopicPartition};
+use ottla_connectors_common::topics;
 
 /// How long to wait for records before checking the position again.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -18,37 +19,7 @@ pub async fn ensure(admin: &Admin, name: &str, replication_factor: i64) -> Resul
         configs: [("cleanup.policy".to_owned(), "compact".to_owned())].into(),
         ..NewTopic::default()
     };
-    create(admin, vec![topic]).await
-}
-
-/// Creates topics. If a replication factor exceeds the number of brokers, the cluster's default is
-/// used instead.
-pub async fn create(admin: &Admin, topics: Vec<NewTopic>) -> Result<(), Error> {
-    let mut again = Vec::new();
-    for (name, outcome) in admin.create_topics(&topics, CreateTopicsOptions::default()).await? {
-        match outcome {
-            Ok(_) => tracing::info!(topic = name, "topic created"),
-            Err(refusal) if refusal.code == ErrorCode::TopicAlreadyExists => {}
-            Err(refusal) if refusal.code == ErrorCode::InvalidReplicationFactor => {
-                let Some(topic) = topics.iter().find(|topic| topic.name == name) else { continue };
-                if topic.replication_factor.is_some() {
-                    let factor = topic.replication_factor.unwrap_or_default();
-                    tracing::warn!(
-                        topic = name,
-                        "the cluster has fewer than {factor} brokers: the topic gets the cluster's default number of replicas"
-                    );
-                    again.push(NewTopic { replication_factor: None, ..topic.clone() });
-                } else {
-                    tracing::warn!(topic = name, %refusal, "topic not created");
-                }
-            }
-            Err(refusal) => tracing::warn!(topic = name, %refusal, "topic not created"),
-        }
-    }
-    if again.is_empty() {
-        return Ok(());
-    }
-    Box::pin(create(admin, again)).await
+    topics::create(admin, vec![topic]).await
 }
 
 /// Reads the only partition of a topic.

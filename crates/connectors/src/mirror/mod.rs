@@ -15,7 +15,7 @@ mod file_keys;
 pub mod flows;
 mod formats;
 mod heartbeat;
-pub(crate) mod internal_topics;
+mod internal_topics;
 mod offset_syncs;
 mod offsets;
 mod policy;

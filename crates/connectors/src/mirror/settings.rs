@@ -82,7 +82,7 @@ fn common_keys() -> Vec<ConfigKey> {
             "Whether to use the separator in the names of MirrorMaker's internal topics too.",
         )
         .or("true"),
-        key("forwarding.admin.class", ConfigType::Class, "Admin client.")
+        key("forwarding.admin.class", ConfigType::Class, "Admin client class.")
             .or("org.apache.kafka.clients.admin.ForwardingAdmin")
             .check(|name, value| {
                 one_class(name, value, &["org.apache.kafka.clients.admin.ForwardingAdmin"])

@@ -17,6 +17,7 @@ use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, RecordPlace, SourceConnector, SourceOffsets, SourceRecord,
     SourceTask,
 };
+use ottla_time::ExponentialBackoff;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -50,10 +51,14 @@ fn keys() -> Vec<ConfigKey> {
     let flag = |name, text| key(name, ConfigType::Boolean, text).or("true");
     let interval = |name, text| key(name, ConfigType::Long, text).or("600");
     let own = vec![
-        key("config.properties.exclude", ConfigType::List, "Topic configurations to leave out.")
-            .or(EXCLUDED_CONFIGS)
-            .importance(Importance::High)
-            .check(patterns),
+        key(
+            "config.properties.exclude",
+            ConfigType::List,
+            "Topic configurations to exclude from replication.",
+        )
+        .or(EXCLUDED_CONFIGS)
+        .importance(Importance::High)
+        .check(patterns),
         key(
             "config.property.filter.class",
             ConfigType::Class,
@@ -61,17 +66,21 @@ fn keys() -> Vec<ConfigKey> {
         )
         .or(CONFIG_FILTER)
         .check(|name, value| one_class(name, value, &[CONFIG_FILTER])),
-        key("use.defaults.from", ConfigType::String, "Cluster whose defaults a topic gets.")
-            .or("target")
-            .check(|name, value| checks::one_of(name, value, &["source", "target"])),
-        flag("refresh.topics.enabled", "Look for new topics and partitions."),
+        key(
+            "use.defaults.from",
+            ConfigType::String,
+            "Cluster whose default configuration applies to replicated topics.",
+        )
+        .or("target")
+        .check(|name, value| checks::one_of(name, value, &["source", "target"])),
+        flag("refresh.topics.enabled", "Periodically check for new topics and partitions."),
         interval("refresh.topics.interval.seconds", "Interval between checks for new topics."),
-        flag("sync.topic.configs.enabled", "Replicate configurations of topics."),
+        flag("sync.topic.configs.enabled", "Replicate topic configurations."),
         interval(
             "sync.topic.configs.interval.seconds",
             "Interval between topic configuration syncs.",
         ),
-        flag("sync.topic.acls.enabled", "Replicate ACLs of topics."),
+        flag("sync.topic.acls.enabled", "Replicate topic ACLs."),
         interval("sync.topic.acls.interval.seconds", "Interval between topic ACL syncs."),
         key(
             "replication.factor",
@@ -103,7 +112,7 @@ impl Connector for MirrorSource {
     }
 
     fn version(&self) -> &'static str {
-        crate::VERSION
+        ottla_connectors_common::VERSION
     }
 
     fn has_key(&self, _name: &str) -> bool {
@@ -328,7 +337,7 @@ async fn find_partitions(
     refresh: Option<Duration>,
     found: watch::Sender<BTreeSet<TopicPartition>>,
 ) {
-    let mut retry = RETRY_PAUSE_MIN;
+    let mut backoff = ExponentialBackoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
     loop {
         let is_complete = match topics.replicate().await {
             Ok((mut partitions, is_complete)) => {
@@ -346,15 +355,14 @@ async fn find_partitions(
             }
         };
         if is_complete {
-            retry = RETRY_PAUSE_MIN;
+            backoff.reset();
             match refresh {
                 Some(refresh) => sleep(refresh.max(RETRY_PAUSE_MIN)).await,
                 None => std::future::pending().await,
             }
         } else {
             // New topics take a moment to appear in the metadata, and some can never be created.
-            sleep(retry).await;
-            retry = (retry * 2).min(RETRY_PAUSE_MAX);
+            sleep(backoff.next_delay()).await;
         }
     }
 }
@@ -369,7 +377,7 @@ enum Aspect {
 /// Replicates an aspect of all topics now and after each interval. A failed attempt is retried sooner.
 async fn sync_periodically(topics: Arc<TopicReplicator>, aspect: Aspect, interval: Duration) {
     let interval = interval.max(RETRY_PAUSE_MIN);
-    let mut retry = RETRY_PAUSE_MIN;
+    let mut backoff = ExponentialBackoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
     loop {
         let done = match aspect {
             Aspect::Configs => topics.sync_configs().await,
@@ -377,13 +385,12 @@ async fn sync_periodically(topics: Arc<TopicReplicator>, aspect: Aspect, interva
         };
         match done {
             Ok(()) => {
-                retry = RETRY_PAUSE_MIN;
+                backoff.reset();
                 sleep(interval).await;
             }
             Err(error) => {
                 tracing::warn!(%error, "{aspect:?} of topics cannot be replicated, will retry");
-                sleep(retry.min(interval)).await;
-                retry = (retry * 2).min(RETRY_PAUSE_MAX);
+                sleep(backoff.next_delay().min(interval)).await;
             }
         }
     }

@@ -10,8 +10,8 @@ use ottla_client::admin::{
     NewTopic, PatternType, ResourceType,
 };
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
+use ottla_connectors_common::topics;
 
-use super::internal_topics;
 use super::policy::ReplicationPolicy;
 use super::settings::NameFilter;
 
@@ -104,7 +104,7 @@ impl TopicReplicator {
             });
         }
         for batch in batches(topics) {
-            internal_topics::create(&self.target, batch).await?;
+            topics::create(&self.target, batch).await?;
         }
         let additions: Vec<NewPartitions> = larger
             .into_iter()

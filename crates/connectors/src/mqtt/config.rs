@@ -8,10 +8,10 @@ use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigType, ConfigValue, HIDDEN, Importance, Secret, Settings, checks,
     invalid,
 };
+use ottla_connectors_common::outbound::{Address, client_tls};
 use ottla_tls::ClientTls;
 
 use super::packet::TEXT_BYTES_MAX;
-use crate::outbound::{Address, client_tls};
 
 const SERVERS: &str = "mqtt.server.uri";
 pub const CLIENT_ID: &str = "mqtt.client.id";
@@ -24,14 +24,14 @@ const STORES: [(&str, &str, &str); 5] = [
         "ssl.truststore.location",
         "JKS or PKCS12 file with trusted certificates. Defaults to the system's certificates.",
     ),
-    ("mqtt.ssl.trust.store.password", "ssl.truststore.password", "Password of the trust store."),
+    ("mqtt.ssl.trust.store.password", "ssl.truststore.password", "Trust store password."),
     (
         "mqtt.ssl.key.store.path",
         "ssl.keystore.location",
         "JKS or PKCS12 file with the client's private key and certificate.",
     ),
-    ("mqtt.ssl.key.store.password", "ssl.keystore.password", "Password of the key store."),
-    ("mqtt.ssl.key.password", "ssl.key.password", "Password of the client's key."),
+    ("mqtt.ssl.key.store.password", "ssl.keystore.password", "Key store password."),
+    ("mqtt.ssl.key.password", "ssl.key.password", "Password for the client's private key."),
 ];
 
 /// Returns the source's setting definitions.
@@ -99,7 +99,7 @@ fn client_keys() -> Vec<ConfigKey> {
             _ => Ok(()),
         }),
         text("mqtt.username", "Username, or empty to connect without authentication."),
-        text("mqtt.password", "Password of the user."),
+        text("mqtt.password", "Password for authentication."),
         text(
             CLIENT_ID,
             "Client ID. Defaults to ottla-NAME for a persistent session, and to a random ID \

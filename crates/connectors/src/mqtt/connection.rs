@@ -4,13 +4,13 @@ use std::io;
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
+use ottla_connectors_common::outbound::{Address, Socket, connection_failure};
 use ottla_tls::ClientTls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
 use super::config::ClientConfig;
 use super::packet::{self, Decoder, Packet};
-use crate::outbound::{Address, Socket, connection_failure};
 
 /// The buffer space reserved for each read.
 const READ_BYTES: usize = 16 * 1024;
@@ -63,11 +63,11 @@ impl Connection {
         let mut connection =
             Connection { name, has_session, is_closed, socket, decoder, io_timeout, deadline };
         let mut out = Vec::new();
-        let login = (config.user.as_str(), config.password.reveal());
         packet::connect(
             &mut out,
             &config.client_id,
-            login,
+            &config.user,
+            config.password.reveal(),
             config.is_clean,
             config.keep_alive_seconds,
         );

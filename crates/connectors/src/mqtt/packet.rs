@@ -74,7 +74,8 @@ pub struct Malformed;
 pub fn connect(
     out: &mut Vec<u8>,
     client_id: &str,
-    (user, password): (&str, &str),
+    user: &str,
+    password: &str,
     is_clean: bool,
     keep_alive_seconds: u16,
 ) {

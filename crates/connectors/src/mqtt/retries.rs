@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
+use ottla_connectors_common::outbound::Backoff;
 use tokio::time::Instant;
-
-use crate::outbound::Backoff;
 
 /// Pause after the first failure.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);

@@ -41,7 +41,7 @@ impl Connector for MqttSource {
     }
 
     fn version(&self) -> &'static str {
-        crate::VERSION
+        ottla_connectors_common::VERSION
     }
 
     fn config(&self) -> ConfigDef {

@@ -1,6 +1,6 @@
 //! Valid inputs for each target.
 
-use ottla_connectors::mongodb::bson::Document;
+use ottla_connectors_mongodb::bson::Document;
 use ottla_file_formats::avro::{Codec, Writer};
 
 /// Table map and rows of `INSERT INTO t VALUES (2000, 3, 1, 1, POINT(1, 2), 'a', 'a', '{"a":1}', 'x', 1.5, 't')`.

@@ -5,10 +5,10 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use ottla_connectors::mysql::binlog::{
+use ottla_connectors_mysql::binlog::{
     Body, Charset, Dump, GtidSet, Rows, Start, Stream, TableColumn, Value, json_text,
 };
-use ottla_connectors::mysql::client::{Connection, MySqlError, Server, quoted_name, quoted_text};
+use ottla_connectors_mysql::client::{Connection, MySqlError, Server, quoted_name, quoted_text};
 
 use super::{Database, WAIT_TIMEOUT};
 

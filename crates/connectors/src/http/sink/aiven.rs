@@ -6,6 +6,10 @@ use std::time::Duration;
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Properties, Settings, checks};
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use ottla_connectors_common::keys::{
+    self, flag, given, is, mistake, needed, number, required, text, unsupported,
+};
+use ottla_connectors_common::outbound::{TlsKeys, client_tls};
 use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap};
 use ottla_http_client::{HttpClient, Method};
 
@@ -14,8 +18,6 @@ use super::config::{OnError, SinkConfig, common_keys};
 use super::requests::{BodyFormat, Format, Frame, OnNull};
 use super::task::HttpTask;
 use crate::http::text::{StatusCodes, header_value, headers, url_rule};
-use crate::keys::{self, flag, given, is, mistake, needed, number, refused, required, text};
-use crate::outbound::{TlsKeys, client_tls};
 
 const TLS: TlsKeys = TlsKeys("http.ssl.");
 const RENEW_ON: &str = "oauth2.token.renew.on.status.codes";
@@ -33,7 +35,7 @@ impl Connector for AivenHttpSink {
     }
 
     fn version(&self) -> &'static str {
-        crate::VERSION
+        ottla_connectors_common::VERSION
     }
 
     fn config(&self) -> ConfigDef {
@@ -87,7 +89,7 @@ fn own_keys() -> Vec<ConfigKey> {
             .or("30")
             .check(checks::at_least_one),
         flag("http.ssl.trust.all.certs", "Accept any server certificate."),
-        refused!("http.proxy.host", "proxies are not supported"),
+        unsupported!("http.proxy.host", "proxies are not supported"),
         text("oauth2.access.token.url", "URL of the token endpoint.").check(url_rule),
         text(
             "oauth2.client.authorization.mode",
@@ -116,7 +118,10 @@ fn own_keys() -> Vec<ConfigKey> {
         number("batch.max.size", "Maximum number of records per request.")
             .or("500")
             .check(checks::at_least_one),
-        text("batch.separator", "Text between the records of a batch; by default a line break."),
+        text(
+            "batch.separator",
+            "Separator between the records in a batch. Defaults to a line break.",
+        ),
         text("decimal.format", "Format of decimals in JSON: BASE64 or NUMERIC.")
             .or("BASE64")
             .check(|name, value| checks::one_of_any_case(name, value, &["BASE64", "NUMERIC"])),

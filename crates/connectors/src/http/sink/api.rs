@@ -7,13 +7,13 @@ use bytes::Bytes;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Settings;
 use ottla_connect_api::json::Json;
+use ottla_connectors_common::keys::{given, needed};
+use ottla_connectors_common::outbound::Failure;
 use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use ottla_http_client::{HttpClient, Method, Response, authorization};
 use tokio::time::Instant;
 
 use crate::http::text::{StatusCodes, encoded, header_value, request, server};
-use crate::keys::{given, needed};
-use crate::outbound::Failure;
 
 /// The fraction of a token's lifetime after which it is refreshed.
 const TOKEN_USE: f64 = 0.9;

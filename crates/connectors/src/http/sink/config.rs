@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use ottla_connect_api::config::ConfigKey;
+use ottla_connectors_common::keys::{number, text};
 
 use super::api::Api;
 use super::requests::Format;
 use crate::http::text::StatusCodes;
-use crate::keys::{number, text};
 
 /// How to handle a failed record, in addition to the worker's `errors.tolerance`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +35,8 @@ pub fn common_keys() -> [ConfigKey; 6] {
     [
         text("oauth2.client.id", "OAuth 2 client ID."),
         text("oauth2.client.secret", "OAuth 2 client secret."),
-        text("batch.prefix", "Text before the records of a batch."),
-        text("batch.suffix", "Text after the records of a batch; Aiven's default is a line break."),
+        text("batch.prefix", "Prefix for each batch."),
+        text("batch.suffix", "Suffix for each batch. Aiven's default is a line break."),
         number(
             "max.retries",
             "Maximum number of retries after a transient failure. Unlimited by default.",

@@ -4,6 +4,10 @@
 use ottla_connect_api::config::{ConfigDef, ConfigKey, Properties, Settings, checks};
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use ottla_connectors_common::keys::{
+    self, flag, given, is, mistake, needed, number, required, text, unsupported,
+};
+use ottla_connectors_common::outbound::TlsKeys;
 use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use ottla_http_client::{HttpClient, Method, authorization};
 
@@ -13,8 +17,6 @@ use super::reporter::{self, Reporter};
 use super::requests::{BodyFormat, Format, Frame, OnNull};
 use super::task::HttpTask;
 use crate::http::text::{StatusCodes, headers, url_rule};
-use crate::keys::{self, flag, given, is, mistake, needed, number, refused, required, text};
-use crate::outbound::TlsKeys;
 
 const TLS: TlsKeys = TlsKeys("https.ssl.");
 const RETRY_ON: &str = "retry.on.status.codes";
@@ -36,7 +38,7 @@ impl Connector for ConfluentHttpSink {
     }
 
     fn version(&self) -> &'static str {
-        crate::VERSION
+        ottla_connectors_common::VERSION
     }
 
     fn config(&self) -> ConfigDef {
@@ -88,7 +90,7 @@ fn request_keys() -> Vec<ConfigKey> {
              the record.",
         )
         .check(url_rule),
-        text("request.method", "Method: POST, PUT or PATCH.")
+        text("request.method", "HTTP method: POST, PUT or PATCH.")
             .or("POST")
             .check(|name, value| checks::one_of_any_case(name, value, &["POST", "PUT", "PATCH"])),
         text("request.body.format", "Format of the request body: string or json.")
@@ -131,10 +133,10 @@ fn request_keys() -> Vec<ConfigKey> {
             "Pattern for the key by which records are batched. It supports the same variables as \
              the URL.",
         ),
-        text("batch.separator", "Text between the records of a batch; by default a comma."),
+        text("batch.separator", "Separator between the records in a batch. Defaults to a comma."),
         flag("batch.json.as.array", "Send a batch as an array if the body format is json.")
             .or("true"),
-        refused!(
+        unsupported!(
             "regex.patterns",
             "use transforms, batch.prefix and batch.suffix to change request bodies"
         ),
@@ -147,7 +149,7 @@ fn login_keys() -> Vec<ConfigKey> {
             |name, value| checks::one_of_any_case(name, value, &["NONE", "BASIC", "OAUTH2"]),
         ),
         text("connection.user", "Username for BASIC authentication."),
-        text("connection.password", "Password of the user."),
+        text("connection.password", "Password for authentication."),
         text("oauth2.token.url", "URL of the token endpoint.").check(url_rule),
         text(
             "oauth2.token.property",
@@ -168,8 +170,11 @@ fn login_keys() -> Vec<ConfigKey> {
         )
         .or("|")
         .check(checks::non_empty),
-        refused!("oauth2.jwt.enabled", "tokens can be requested only with a client ID and secret"),
-        refused!("http.proxy.host", "proxies are not supported"),
+        unsupported!(
+            "oauth2.jwt.enabled",
+            "tokens can be requested only with a client ID and secret"
+        ),
+        unsupported!("http.proxy.host", "proxies are not supported"),
         flag(
             "https.host.verifier.enabled",
             "Whether to verify the host name in the server's certificate.",

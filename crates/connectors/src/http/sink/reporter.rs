@@ -10,10 +10,9 @@ use ottla_connect_api::convert::{self, Converter};
 use ottla_connect_api::data::SchemaAndValue;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, RecordPlace};
+use ottla_connectors_common::keys::{given, is, number, text};
+use ottla_connectors_common::topics;
 use ottla_http_client::Response;
-
-use crate::keys::{given, is, number, text};
-use crate::mirror::internal_topics;
 
 const SERVERS: &str = "reporter.bootstrap.servers";
 
@@ -147,7 +146,7 @@ impl Reporter {
         };
         let admin = ClientConfig::from_properties(&client("reporter.admin.")).map_err(failed)?;
         let admin = Admin::new(Cluster::new(admin.with_logged_warnings()).map_err(failed)?);
-        internal_topics::create(&admin, topics).await.map_err(failed)?;
+        topics::create(&admin, topics).await.map_err(failed)?;
         let producer = ProducerConfig::from_properties(&client("reporter.producer."))
             .map_err(failed)?
             .with_logged_warnings();

@@ -10,6 +10,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, RecordPlace, SinkOffsets, SinkPartition, SinkTask,
 };
+use ottla_connectors_common::outbound::{Backoff, Failure, passes};
 use ottla_http_client::{Response, StatusCode};
 use tokio::time::Instant;
 
@@ -17,7 +18,6 @@ use super::config::{OnError, SinkConfig};
 use super::reporter::{Outcome, Reporter};
 use super::requests::{OnNull, Part};
 use crate::http::text::server;
-use crate::outbound::{Backoff, Failure, passes};
 
 /// The time after which `put` returns to the worker, whose consumer would otherwise lose its
 /// partitions.

@@ -6,6 +6,10 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigValue, Importance, Properties, Settings, checks, invalid,
 };
+use ottla_connectors_common::keys::{
+    self, duration, given, is, mistake, number, required, text, unsupported,
+};
+use ottla_connectors_common::outbound::client_tls;
 use ottla_http_client::{HttpClient, Method, authorization};
 use ottla_java::date_pattern::Pattern;
 
@@ -14,8 +18,6 @@ use super::page::{self, Filter, Order, PageFormat};
 use super::requests::RequestFormat;
 use super::template::Template;
 use crate::http::text::{StatusCodes, server, url_rule};
-use crate::keys::{self, duration, given, is, mistake, number, refused, required, text};
-use crate::outbound::client_tls;
 
 const PACKAGE: &str = "com.github.castorm.kafka.connect.";
 const PARSER: &str = "http.response.record.timestamp.parser";
@@ -88,7 +90,7 @@ fn request_keys() -> Vec<ConfigKey> {
             "URL to poll. ${offset.NAME} is replaced with a field of the offset.",
         )
         .check(url_rule),
-        text("http.request.method", "Method: GET, HEAD, POST, PUT or PATCH.")
+        text("http.request.method", "HTTP method: GET, HEAD, POST, PUT or PATCH.")
             .or("GET")
             .check(|name, value| checks::one_of(name, value, &METHODS)),
         text(
@@ -108,16 +110,16 @@ fn request_keys() -> Vec<ConfigKey> {
              http.timer.interval.millis.",
         )
         .or("30000"),
-        number("http.throttler.interval.millis", "Older name of http.timer.interval.millis."),
+        number("http.throttler.interval.millis", "Legacy alias for http.timer.interval.millis."),
         number(
             "http.throttler.catchup.interval.millis",
-            "Older name of http.timer.catchup.interval.millis.",
+            "Legacy alias for http.timer.catchup.interval.millis.",
         ),
         text("http.auth.type", "Authentication type: None or Basic.")
             .or("None")
             .check(|name, value| checks::one_of_any_case(name, value, &["None", "Basic"])),
         text("http.auth.user", "Username for Basic authentication."),
-        text("http.auth.password", "Password of the user."),
+        text("http.auth.password", "Password for authentication."),
         number(
             "http.client.connection.timeout.millis",
             "Connection timeout, which is added to the timeout for the first read.",
@@ -128,8 +130,8 @@ fn request_keys() -> Vec<ConfigKey> {
             "http.client.keystore",
             "PKCS 12 file that contains the client's private key and certificate.",
         ),
-        text("http.client.keystore.password", "Password of the key store."),
-        refused!("http.client.proxy.host", "proxies are not supported"),
+        text("http.client.keystore.password", "Key store password."),
+        unsupported!("http.client.proxy.host", "proxies are not supported"),
     ]
 }
 
@@ -160,11 +162,12 @@ fn response_keys() -> Vec<ConfigKey> {
         )
         .or("UTC")
         .check(|name, value| checks::one_of(name, value, &["UTC", "Etc/UTC", "GMT", "Z"])),
-        text("http.response.list.order.direction", "Order of the list: ASC, DESC or IMPLICIT.")
-            .or("IMPLICIT")
-            .check(|name, value| {
-                checks::one_of_any_case(name, value, &["ASC", "DESC", "IMPLICIT"])
-            }),
+        text(
+            "http.response.list.order.direction",
+            "Order of the records in a response: ASC, DESC or IMPLICIT.",
+        )
+        .or("IMPLICIT")
+        .check(|name, value| checks::one_of_any_case(name, value, &["ASC", "DESC", "IMPLICIT"])),
         text("http.response.policy.codes.process", "HTTP status codes of responses to process.")
             .or("200..299"),
         text("http.response.policy.codes.skip", "HTTP status codes of responses to skip.")

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
-
-use crate::instants::read_instant;
+use ottla_connectors_common::instants::read_instant;
 
 /// The offset field that holds the record's key.
 pub const KEY: &str = "key";

@@ -8,10 +8,10 @@ use ottla_connect_api::data::{Field, Schema, SchemaAndValue, SchemaType, Struct,
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceRecord};
+use ottla_connectors_common::instants::{instant_text, read_instant};
 use ottla_java::date_pattern::Pattern;
 
 use super::offset::{self, KEY, Offset, TIMESTAMP, text_of};
-use crate::instants::{instant_text, read_instant};
 
 /// Last millisecond of the year 9999.
 const TIMESTAMP_MAX: i64 = 253_402_300_799_999;

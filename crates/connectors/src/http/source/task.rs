@@ -7,13 +7,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
 use ottla_connect_api::{BoxFuture, ConnectError, SourceRecord, SourceTask};
+use ottla_connectors_common::outbound::{Backoff, Failure};
 use ottla_http_client::Response;
 use ottla_http_client::header::LOCATION;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::config::SourceConfig;
 use super::offset::Offset;
-use crate::outbound::{Backoff, Failure};
 
 /// The maximum size of a response.
 const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;

@@ -4,11 +4,11 @@
 //! A variable is `${offset.NAME}` or `${NAME}`, optionally with a default (`!'text'`) or built-ins
 //! such as `?datetime.iso?long`.
 
+use ottla_connectors_common::instants::read_instant;
 use ottla_java::date_pattern::{Pattern, ZonedTime};
 
 use super::offset::Offset;
 use crate::http::text::encoded;
-use crate::instants::read_instant;
 
 const SUPPORTED_SYNTAX: &str = "the supported FreeMarker syntax is ${offset.NAME}, optionally with a default as !'TEXT' or \
      with ?url, ?number, ?c, ?datetime.iso?long or ?datetime.iso?string['PATTERN']";

@@ -1,7 +1,7 @@
 //! Values that must be the same in a snapshot, in a change and on the server: character sets, labels and JSON.
 
 use ottla_connect::api::json::Json;
-use ottla_connectors::mysql::binlog::Charset;
+use ottla_connectors_mysql::binlog::Charset;
 use tempfile::TempDir;
 
 use super::{Database, Events, at, config, put};

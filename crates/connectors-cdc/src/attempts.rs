@@ -1,0 +1,113 @@
+//! Retry backoff between a reader's connection attempts, and the reader's wall clock.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use ottla_connect_api::ConnectError;
+use ottla_time::ExponentialBackoff;
+use tokio::time::{Instant, sleep};
+
+use crate::config::CdcConfig;
+
+/// Initial retry backoff, which doubles after each failure.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(500);
+
+/// Number of consecutive snapshots that may fail with the same error before the task fails.
+const SAME_SNAPSHOT_FAILURES_MAX: u32 = 5;
+
+/// Returns the current time in nanoseconds since the Unix epoch.
+pub fn now_ns() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(now.as_nanos()).unwrap_or(i64::MAX)
+}
+
+/// Tracks consecutive failures and the resulting backoff.
+pub struct Attempts {
+    failures: u64,
+    begun: Instant,
+}
+
+impl Attempts {
+    /// Starts the first attempt.
+    pub fn begin() -> Attempts {
+        Attempts { failures: 0, begun: Instant::now() }
+    }
+
+    /// Waits until the next attempt is due.
+    ///
+    /// # Errors
+    /// Returns the error that fails the task if `error` is not retriable or the retries are
+    /// exhausted.
+    pub async fn pause(
+        &mut self,
+        config: &CdcConfig,
+        error: ConnectError,
+    ) -> Result<(), ConnectError> {
+        if self.begun.elapsed() > config.retry_pause {
+            *self = Attempts::begin();
+        }
+        self.failures += 1;
+        if !error.is_retriable() {
+            return Err(error);
+        }
+        if config.retries_max.is_some_and(|max| self.failures > max) {
+            // The worker would retry a retriable error forever.
+            return Err(ConnectError::connect(error.message.clone()).caused_by(error));
+        }
+        tracing::warn!(connector = config.name, "{error}, will retry");
+        let backoff =
+            ExponentialBackoff::new(RETRY_PAUSE_MIN, config.retry_pause.max(RETRY_PAUSE_MIN));
+        sleep(backoff.delay_after(self.failures.try_into().unwrap_or(u32::MAX))).await;
+        self.begun = Instant::now();
+        Ok(())
+    }
+}
+
+/// Consecutive snapshots that failed with the same error.
+///
+/// Each attempt locks tables and writes rows again, so an error that only looks temporary must not be retried forever.
+#[derive(Default)]
+pub struct SnapshotFailures {
+    message: String,
+    count: u32,
+}
+
+impl SnapshotFailures {
+    /// Returns the outcome of a snapshot, with an error that is no longer retriable once it has occurred too often.
+    pub fn check(&mut self, outcome: Result<(), ConnectError>) -> Result<(), ConnectError> {
+        let Err(error) = outcome else {
+            *self = SnapshotFailures::default();
+            return Ok(());
+        };
+        if error.message != self.message {
+            *self = SnapshotFailures { message: error.message.clone(), count: 0 };
+        }
+        self.count += 1;
+        if self.count < SAME_SNAPSHOT_FAILURES_MAX || !error.is_retriable() {
+            return Err(error);
+        }
+        Err(ConnectError::connect(format!(
+            "the initial snapshot has failed {} times in a row with the same error: {}; hint: exempt the connector's user from \
+             whatever ends long queries, and restart the task",
+            self.count, error.message
+        )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_same_snapshot_failure_in_a_row_ends_the_retries() {
+        let mut failures = SnapshotFailures::default();
+        let mut is_retried = |message: &str| {
+            failures
+                .check(Err(ConnectError::retriable(message)))
+                .is_err_and(|error| error.is_retriable())
+        };
+        assert!(["a", "a", "a", "a", "b", "a", "a", "a", "a"].into_iter().all(&mut is_retried));
+        assert!(!is_retried("a"));
+        assert!(failures.check(Ok(())).is_ok());
+        assert_eq!(failures.count, 0);
+    }
+}

@@ -1,0 +1,146 @@
+//! Settings shared by the PostgreSQL and MySQL sources. Pure.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{Properties, Settings};
+use ottla_connect_api::json::Json;
+
+use crate::envelope::Operation;
+use crate::filters::{Filter, KeyColumns, Names};
+use crate::keys::{KEY_COLUMNS, SELECTS};
+use crate::masks::Masks;
+use crate::naming::{Adjustment, Naming, topic_name};
+use crate::signals::SignalConfig;
+
+/// Values of the shared settings.
+pub struct CdcConfig {
+    /// `topic.prefix`.
+    pub name: String,
+    pub naming: Naming,
+    /// `database.initial.statements`
+    pub first_statements: String,
+    pub filter: Filter,
+    pub has_tombstones: bool,
+    /// Codes of the operations that produce no events.
+    skipped: Vec<String>,
+    pub masks: Masks,
+    pub keys: KeyColumns,
+    /// Custom `SELECT` statements for the initial snapshot, by qualified table name.
+    pub selects: BTreeMap<String, String>,
+    /// Tables to include in the initial snapshot; empty means all.
+    pub snapshot_tables: Names,
+    pub lock_timeout: Duration,
+    pub skips_unchanged: bool,
+    tables_max: Option<usize>,
+    /// Whether exceeding `tables_max` fails the task.
+    limits_tables: bool,
+    pub retries_max: Option<u64>,
+    pub heartbeat_interval: Option<Duration>,
+    pub heartbeat_query: Option<String>,
+    pub heartbeat_topic: String,
+    pub batch_max: usize,
+    pub retry_pause: Duration,
+    pub signals: SignalConfig,
+}
+
+impl CdcConfig {
+    /// Reads validated settings. `schemas` is the prefix of the settings that filter schemas:
+    /// `schema` or `database`.
+    ///
+    /// # Errors
+    /// Fails if a structured value, such as a filter or a mask, is invalid.
+    pub fn new(
+        settings: &Settings,
+        properties: &Properties,
+        schemas: &'static str,
+    ) -> Result<CdcConfig, ConnectError> {
+        let number = |name: &str| settings.number(name).unwrap_or(0).max(0).unsigned_abs();
+        let millis = |name: &str| Duration::from_millis(number(name));
+        Ok(CdcConfig {
+            name: settings.string("topic.prefix"),
+            naming: Naming {
+                server: settings.string("topic.prefix"),
+                delimiter: settings.string("topic.delimiter"),
+                schemas: Adjustment::named(&settings.string("schema.name.adjustment.mode")),
+                fields: Adjustment::named(&settings.string("field.name.adjustment.mode")),
+            },
+            first_statements: settings.string("database.initial.statements").replace(";;", ";"),
+            filter: Filter::new(settings, schemas)?,
+            has_tombstones: settings.flag("tombstones.on.delete"),
+            skipped: settings.list("skipped.operations").to_vec(),
+            masks: Masks::new(properties)?,
+            keys: KeyColumns::new(&settings.string(KEY_COLUMNS))?,
+            selects: selects(settings, properties)?,
+            snapshot_tables: Names::new(
+                "snapshot.include.collection.list",
+                &settings.list("snapshot.include.collection.list").join(","),
+            )?,
+            lock_timeout: millis("snapshot.lock.timeout.ms"),
+            skips_unchanged: settings.flag("skip.messages.without.change"),
+            tables_max: Some(number("guardrail.collections.max") as usize).filter(|max| *max > 0),
+            limits_tables: settings.text("guardrail.collections.limit.action") == Some("fail"),
+            retries_max: settings
+                .number("errors.max.retries")
+                .and_then(|retries| u64::try_from(retries).ok()),
+            heartbeat_interval: Some(millis("heartbeat.interval.ms"))
+                .filter(|interval| !interval.is_zero()),
+            heartbeat_query: settings.text("heartbeat.action.query").map(str::to_owned),
+            heartbeat_topic: match settings.string("topic.heartbeat.name") {
+                name if name.is_empty() => {
+                    let prefix = settings.string("topic.heartbeat.prefix");
+                    topic_name(&[&prefix, &settings.string("topic.prefix")], ".")
+                }
+                name => name,
+            },
+            batch_max: number("max.batch.size") as usize,
+            retry_pause: millis("retriable.restart.connector.wait.ms"),
+            signals: SignalConfig::new(settings, properties),
+        })
+    }
+
+    /// Returns the source partition under which the connector's offset is stored.
+    pub fn partition(&self) -> Json {
+        Json::object([("server", self.name.as_str().into())])
+    }
+
+    /// Returns true if the operation produces no events.
+    pub fn skips(&self, operation: Operation) -> bool {
+        self.skipped.iter().any(|letter| letter == operation.letter())
+    }
+
+    /// Checks the number of captured tables against `guardrail.collections.max`.
+    ///
+    /// # Errors
+    /// Fails if the limit is exceeded and the configured action is `fail`.
+    pub fn check_count(&self, count: usize) -> Result<(), ConnectError> {
+        let Some(max) = self.tables_max.filter(|max| count > *max) else { return Ok(()) };
+        let message =
+            format!("the filters match {count} tables, but guardrail.collections.max is {max}");
+        if self.limits_tables {
+            return Err(ConnectError::connect(message));
+        }
+        tracing::warn!(connector = self.name, "{message}");
+        Ok(())
+    }
+}
+
+/// Reads the statements configured by `snapshot.select.statement.overrides`.
+fn selects(
+    settings: &Settings,
+    properties: &Properties,
+) -> Result<BTreeMap<String, String>, ConnectError> {
+    let tables = settings.list(SELECTS).iter().filter(|table| !table.is_empty());
+    let select = |table: &String| {
+        let key = format!("{SELECTS}.{table}");
+        let select = properties
+            .get(&key)
+            .map(|text| text.trim().trim_end_matches(';').to_owned())
+            .filter(|text| !text.is_empty());
+        let missing =
+            || ConnectError::config(format!("{SELECTS} lists {table}, but {key} is missing"));
+        Ok((table.clone(), select.ok_or_else(missing)?))
+    };
+    tables.map(select).collect()
+}

@@ -1,0 +1,219 @@
+//! Converts row changes to Debezium events. Pure.
+//!
+//! A row holds the unmasked values of the table's [`EventColumn`]s, in column order. Masks are
+//! applied when the event is built.
+
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::{Field, Schema, SchemaAndValue, Struct, Value};
+use ottla_connect_api::record::{ConnectRecord, Header};
+
+use crate::config::CdcConfig;
+use crate::envelope::{Operation, envelope_schema};
+use crate::masks::Mask;
+
+/// A column that appears in events. A key column that the filters exclude appears only in record
+/// keys and comes after all other columns.
+pub struct EventColumn {
+    pub name: String,
+    pub schema: Arc<Schema>,
+    /// Maximum string length of the column.
+    pub length: Option<usize>,
+    /// Placeholder for a value that the server did not send.
+    pub unsent: Option<Value>,
+}
+
+/// Schemas of a table's events.
+pub struct TableEvents {
+    pub schema: String,
+    pub name: String,
+    topic: String,
+    columns: Vec<(EventColumn, Option<Mask>)>,
+    key: Option<(Arc<Schema>, Vec<usize>)>,
+    value: Arc<Schema>,
+    envelope: Arc<Schema>,
+    has_tombstones: bool,
+    skips_unchanged: bool,
+}
+
+impl TableEvents {
+    /// Builds the event schemas for a table. `source` is the schema of the `source` field.
+    ///
+    /// # Errors
+    /// Fails if a configured mask cannot be applied to its column.
+    pub fn new(
+        config: &CdcConfig,
+        schema: &str,
+        name: &str,
+        columns: Vec<EventColumn>,
+        key: &[String],
+        source: Arc<Schema>,
+    ) -> Result<TableEvents, ConnectError> {
+        let naming = &config.naming;
+        let topic = naming.topic(&[schema, name]);
+        let named = |part: &str| naming.schema(&format!("{topic}.{part}"));
+        let masked = |column| with_mask(config, &format!("{schema}.{name}"), column, key);
+        let columns: Vec<_> = columns.into_iter().map(masked).collect::<Result<_, _>>()?;
+        let field = |column: &EventColumn| {
+            Field::new(naming.field(&column.name), Arc::clone(&column.schema))
+        };
+        let index = |name: &String| columns.iter().position(|(column, _)| column.name == *name);
+        let indexes: Vec<usize> = key.iter().filter_map(index).collect();
+        let key = (!indexes.is_empty()).then(|| {
+            let fields = indexes.iter().map(|index| field(&columns[*index].0)).collect();
+            (Arc::new(Schema::structure(fields).named(&named("Key"))), indexes)
+        });
+        let shown = columns
+            .iter()
+            .map(|(column, _)| column)
+            .filter(|column| config.filter.has_column(schema, name, &column.name));
+        let row = Schema::structure(shown.map(field).collect());
+        let value = Arc::new(Schema { optional: true, ..row.named(&named("Value")) });
+        Ok(TableEvents {
+            envelope: Arc::new(envelope_schema(&named("Envelope"), &value, source)),
+            schema: schema.to_owned(),
+            name: name.to_owned(),
+            topic,
+            columns,
+            key,
+            value,
+            has_tombstones: config.has_tombstones,
+            skips_unchanged: config.skips_unchanged,
+        })
+    }
+
+    /// Returns the schema of the `source` field.
+    pub fn source_schema(&self) -> &Arc<Schema> {
+        &self.envelope.fields[2].schema
+    }
+
+    /// Returns the record key for a row, or null if the table has no key.
+    pub fn key(&self, row: &[Value]) -> SchemaAndValue {
+        let Some((schema, indexes)) = &self.key else { return SchemaAndValue::NULL };
+        // Keys are not truncated, because two rows could end up with the same key.
+        let value = |index: &usize| match &self.columns[*index] {
+            (column, Some(mask @ Mask::Hash(_))) => mask.apply(&row[*index], column.length),
+            _ => row[*index].clone(),
+        };
+        let values = indexes.iter().map(value).collect();
+        let key = Struct { schema: Arc::clone(schema), values };
+        SchemaAndValue { schema: Some(Arc::clone(schema)), value: Value::Struct(key) }
+    }
+
+    /// Returns the names of the key columns.
+    pub fn key_columns(&self) -> Vec<&str> {
+        let indexes = self.key.iter().flat_map(|(_, indexes)| indexes);
+        indexes.map(|index| self.columns[*index].0.name.as_str()).collect()
+    }
+
+    /// Returns the records for a change. A delete is followed by a tombstone, if enabled, and a key
+    /// change becomes a delete and a create.
+    pub fn records(
+        &self,
+        operation: Operation,
+        before: Option<Vec<Value>>,
+        after: Option<Vec<Value>>,
+        source: Value,
+        now_ns: i64,
+    ) -> Vec<ConnectRecord> {
+        let deletion = |before: Vec<Value>, source| {
+            let event = self.event(Operation::Delete, Some(before), None, source, now_ns);
+            let tombstone = self.has_tombstones.then(|| ConnectRecord {
+                key: event.key.clone(),
+                ..ConnectRecord::new(&self.topic, SchemaAndValue::NULL)
+            });
+            std::iter::once(event).chain(tombstone).collect::<Vec<_>>()
+        };
+        match (before, after) {
+            (Some(before), Some(after)) if self.skips_unchanged && before == after => Vec::new(),
+            (Some(before), Some(after)) if !self.is_same_key(&before, &after) => {
+                let header = |name: &str, row: &[Value]| Header {
+                    key: format!("__debezium.{name}"),
+                    value: self.key(row),
+                };
+                let old_key = header("oldkey", &before);
+                let new_key = header("newkey", &after);
+                let mut records = deletion(before, source.clone());
+                records.iter_mut().for_each(|record| record.headers.push(new_key.clone()));
+                let mut creation = self.event(Operation::Create, None, Some(after), source, now_ns);
+                creation.headers.push(old_key);
+                records.push(creation);
+                records
+            }
+            (Some(before), None) => deletion(before, source),
+            (before, after) => vec![self.event(operation, before, after, source, now_ns)],
+        }
+    }
+
+    fn is_same_key(&self, before: &[Value], after: &[Value]) -> bool {
+        let mut indexes = self.key.iter().flat_map(|(_, indexes)| indexes);
+        // Truncated hashes of different values may be equal.
+        indexes.all(|index| before[*index] == after[*index]) || self.key(before) == self.key(after)
+    }
+
+    /// Builds a single change event.
+    pub fn event(
+        &self,
+        operation: Operation,
+        before: Option<Vec<Value>>,
+        after: Option<Vec<Value>>,
+        source: Value,
+        now_ns: i64,
+    ) -> ConnectRecord {
+        let key = after.as_ref().or(before.as_ref()).map(|row| self.key(row));
+        let row = |row: Option<Vec<Value>>| {
+            row.map_or(Value::Null, |row| Value::Struct(self.masked(row)))
+        };
+        let values = vec![
+            row(before),
+            row(after),
+            source,
+            Value::Null,
+            Value::String(operation.letter().to_owned()),
+            Value::Int64(now_ns / 1_000_000),
+            Value::Int64(now_ns / 1000),
+            Value::Int64(now_ns),
+        ];
+        let value = Value::Struct(Struct { schema: Arc::clone(&self.envelope), values });
+        let value = SchemaAndValue { schema: Some(Arc::clone(&self.envelope)), value };
+        let mut record = ConnectRecord::new(&self.topic, value);
+        record.key = key.unwrap_or(SchemaAndValue::NULL);
+        record
+    }
+
+    /// Returns a row as it appears in events: masked, and without the excluded columns.
+    pub fn masked(&self, mut values: Vec<Value>) -> Struct {
+        values.truncate(self.value.fields.len());
+        for (value, (column, mask)) in values.iter_mut().zip(&self.columns) {
+            let Some(mask) = mask else { continue };
+            // The placeholder for an unsent value reveals nothing, and once altered it would be
+            // mistaken for a real value.
+            if matches!(mask, Mask::Stars(_)) || column.unsent.as_ref() != Some(&*value) {
+                *value = mask.apply(value, column.length);
+            }
+        }
+        Struct { schema: Arc::clone(&self.value), values }
+    }
+}
+
+/// Looks up a column's mask and records it in the column's schema.
+fn with_mask(
+    config: &CdcConfig,
+    table: &str,
+    mut column: EventColumn,
+    key: &[String],
+) -> Result<(EventColumn, Option<Mask>), ConnectError> {
+    let full = format!("{table}.{}", column.name);
+    let Some(mask) = config.masks.of(&full, &column.schema)? else { return Ok((column, None)) };
+    if matches!(mask, Mask::Stars(_)) && key.contains(&column.name) {
+        return Err(ConnectError::config(format!(
+            "column {full} is part of the key, so masking it would give all rows the same key: \
+             use column.mask.hash.v2, or list other columns in message.key.columns"
+        )));
+    }
+    let schema = Arc::make_mut(&mut column.schema);
+    mask.describe(schema);
+    schema.default = schema.default.as_ref().map(|default| mask.apply(default, column.length));
+    Ok((column, Some(mask.clone())))
+}

@@ -1,0 +1,221 @@
+//! The incremental snapshot state machine. Its inputs are signals, chunks and changes; its outputs
+//! are rows and progress. Pure.
+
+use std::sync::Arc;
+
+use super::chunk::{Cell, Change, Chunk, Closing, Row};
+use super::progress::{Progress, Range, Request};
+use crate::signals::{Action, Execute, Pattern, Signal};
+
+/// Maximum size of the table list, which must fit in an offset record.
+const LIST_BYTES_MAX: usize = 512 * 1024;
+
+/// Incremental snapshots of one connector.
+pub struct Snapshots<C, E> {
+    /// Connector name for log messages.
+    connector: String,
+    progress: Progress,
+    /// Cached serialization of the table list.
+    list: Option<Arc<str>>,
+    /// The current chunk of the first table and the point that closes its window. The inner option
+    /// is `None` once the window has closed.
+    window: Option<(Chunk<C, E>, Option<Closing>)>,
+}
+
+impl<C: Cell, E> Snapshots<C, E> {
+    /// Resumes from the progress stored in an offset.
+    pub fn new(connector: &str, progress: Progress) -> Self {
+        Snapshots { connector: connector.to_owned(), progress, list: None, window: None }
+    }
+
+    /// Returns the progress after the latest signal or row.
+    pub fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
+    /// Returns the serialized table list, or `None` if it is empty. The same `Arc` is returned
+    /// until the list changes.
+    pub fn list(&mut self) -> Option<&Arc<str>> {
+        if self.progress.tables.is_empty() {
+            return None;
+        }
+        Some(self.list.get_or_insert_with(|| self.progress.list().into()))
+    }
+
+    /// Executes a signal, or logs why it was skipped. `tables` lists the captured tables.
+    pub fn apply(&mut self, signal: Signal, tables: &[String]) {
+        let Signal { id, action, topic_offset } = signal;
+        self.progress.topic_offset = topic_offset.or(self.progress.topic_offset);
+        let outcome = action.and_then(|action| match action {
+            Action::Execute(execute) => self.execute(&id, &execute, tables),
+            Action::Stop(patterns) => self.stop(&patterns),
+            Action::Pause => self.pause(true),
+            Action::Resume => self.pause(false),
+            Action::Log(message) => Ok(message),
+        });
+        let connector = self.connector.as_str();
+        let signal = id.as_str();
+        match outcome {
+            Ok(message) => tracing::info!(connector, signal, "{message}"),
+            Err(reason) => tracing::warn!(connector, signal, "signal skipped: {reason}"),
+        }
+    }
+
+    /// Returns the table whose next chunk should be read now, with its remaining range if its
+    /// snapshot has started.
+    pub fn wanted(&self) -> Option<(&Request, Option<&Range>)> {
+        let is_due = self.window.is_none() && !self.progress.is_paused;
+        let request = self.progress.tables.front().filter(|_| is_due)?;
+        Some((request, self.progress.range.as_ref()))
+    }
+
+    /// Buffers the chunk requested by [`wanted`](Self::wanted). The stream must not have advanced
+    /// since the chunk was read.
+    pub fn hold(&mut self, chunk: Chunk<C, E>, closing: Closing) {
+        self.window = Some((chunk, Some(closing)));
+    }
+
+    /// Finishes the first table. `failure` is the reason if the table could not be read completely.
+    pub fn end_table(&mut self, failure: Option<&str>) {
+        let Some(request) = self.progress.tables.pop_front() else { return };
+        self.begin_first_table();
+        let connector = self.connector.as_str();
+        let table = request.table.as_str();
+        let signal = request.signal.as_deref().unwrap_or_default();
+        match failure {
+            None => tracing::info!(connector, signal, table, "incremental snapshot is complete"),
+            Some(reason) => {
+                tracing::error!(connector, signal, table, "incremental snapshot aborted: {reason}");
+            }
+        }
+    }
+
+    /// Returns true if a chunk of this table is buffered.
+    pub fn holds(&self, schema: &str, table: &str) -> bool {
+        let first = self.progress.tables.front().filter(|_| self.window.is_some());
+        first.and_then(|first| first.table.strip_prefix(schema)?.strip_prefix('.')) == Some(table)
+    }
+
+    /// Applies a streamed change to the buffered chunk.
+    pub fn follow(&mut self, change: &Change<'_, C>) {
+        if self.holds(change.schema, change.table)
+            && let Some((chunk, _)) = &mut self.window
+            && !chunk.follow(change)
+        {
+            self.window = None;
+        }
+    }
+
+    /// Records that the stream has reached a watermark or log position.
+    pub fn reach(&mut self, reached: &Closing) {
+        let Some((_, closing)) = &mut self.window else { return };
+        closing.take_if(|closing| match (&*closing, reached) {
+            (Closing::Place(place), Closing::Place(reached)) => place <= reached,
+            (closing, reached) => closing == reached,
+        });
+    }
+
+    /// Returns true while a chunk is waiting for its window to close.
+    pub fn is_waiting(&self) -> bool {
+        matches!(self.window, Some((_, Some(_))))
+    }
+
+    /// Returns true if the window has closed and its rows are ready to be emitted.
+    pub fn is_closed(&self) -> bool {
+        matches!(self.window, Some((_, None)))
+    }
+
+    /// Takes the next row of a closed window and advances the progress past it. All rows must be
+    /// taken before the stream continues.
+    pub fn next_row(&mut self) -> Option<Row<C, E>> {
+        let Some((chunk, None)) = &mut self.window else { return None };
+        while let Some((key, row)) = chunk.take() {
+            self.progress.range = Some(Range { last: Some(key), ..chunk.range.clone() });
+            if row.is_some() {
+                return row;
+            }
+        }
+        if chunk.is_last {
+            self.end_table(None)
+        } else {
+            self.window = None;
+        }
+        None
+    }
+
+    /// Discards the buffered chunk so that it is read again.
+    pub fn interrupt(&mut self) {
+        self.window = None;
+    }
+
+    fn execute(&mut self, id: &str, execute: &Execute, all: &[String]) -> Result<String, String> {
+        let mut bytes = self.list().map_or(0, |list| list.len());
+        let mut requests = execute.requests(id, all)?;
+        let names: Vec<&str> = requests.iter().map(|request| request.table.as_str()).collect();
+        let mut message = format!("incremental snapshot requested for {}", names.join(", "));
+        let idle =
+            execute.tables.iter().filter(|pattern| !all.iter().any(|name| pattern.has(name)));
+        for pattern in idle {
+            message.push_str(&format!("; no table that the connector reads matches {pattern}"));
+        }
+        // A table in progress is queued again, because the signal also covers the rows already
+        // read.
+        let begun = usize::from(self.progress.range.is_some() || self.window.is_some());
+        requests.retain(|new| {
+            !self.progress.tables.iter().skip(begun).any(|known| {
+                (&known.table, &known.filter, &known.surrogate_key)
+                    == (&new.table, &new.filter, &new.surrogate_key)
+            })
+        });
+        for request in &requests {
+            bytes += request.to_json().to_string().len() + 1;
+            if bytes > LIST_BYTES_MAX {
+                return Err(format!(
+                    "the list of pending tables would take more than {LIST_BYTES_MAX} bytes in \
+                     the offset; request fewer tables at a time"
+                ));
+            }
+        }
+        self.progress.tables.extend(requests);
+        self.list = None;
+        Ok(message)
+    }
+
+    fn stop(&mut self, patterns: &[Pattern]) -> Result<String, String> {
+        let is_stopped = |request: &Request| {
+            patterns.is_empty() || patterns.iter().any(|pattern| pattern.has(&request.table))
+        };
+        let tables = &mut self.progress.tables;
+        let stopped = tables.iter().filter(|request| is_stopped(request));
+        let names: Vec<String> = stopped.map(|request| request.table.clone()).collect();
+        if names.is_empty() {
+            return Err("no matching incremental snapshot is running".to_owned());
+        }
+        let has_first = tables.front().is_some_and(is_stopped);
+        tables.retain(|request| !is_stopped(request));
+        self.list = None;
+        if has_first {
+            self.begin_first_table();
+        }
+        Ok(format!("incremental snapshot stopped for {}", names.join(", ")))
+    }
+
+    fn pause(&mut self, is_paused: bool) -> Result<String, String> {
+        if self.progress.tables.is_empty() {
+            return Err("no incremental snapshot is running".to_owned());
+        }
+        self.progress.is_paused = is_paused;
+        if is_paused {
+            self.window = None;
+        }
+        Ok(format!("incremental snapshot {}", if is_paused { "paused" } else { "resumed" }))
+    }
+
+    /// Resets the per-table state after the first table has been removed.
+    fn begin_first_table(&mut self) {
+        self.list = None;
+        self.window = None;
+        self.progress.range = None;
+        self.progress.is_paused &= !self.progress.tables.is_empty();
+    }
+}

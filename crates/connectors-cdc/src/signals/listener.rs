@@ -1,0 +1,300 @@
+//! The part of a reader that handles signals, schedules chunk reads, and adds snapshot progress to
+//! offsets.
+//!
+//! The reader reports every change to it. Between transactions, the reader calls `work` if work is
+//! due and then takes the rows that are ready.
+
+use std::future::pending;
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::json::Json;
+use ottla_time::ExponentialBackoff;
+use tokio::time::{Instant, sleep_until};
+
+use super::config::SignalConfig;
+use super::lists::Lists;
+use super::reading::{self, CLOSE, Database, Failure, OPEN};
+use super::signal::Signal;
+use super::topic::Topic;
+use crate::config::CdcConfig;
+use crate::incremental::{Cell, Change, Closing, Progress, Row, Snapshots, TABLES};
+
+/// Offset field that names the topic to which the stored signal offset refers.
+const TOPIC: &str = "incremental_snapshot_signal_topic";
+/// Backoff before a chunk is retried.
+const RETRY_BACKOFF: ExponentialBackoff =
+    ExponentialBackoff::new(Duration::from_millis(100), Duration::from_millis(25_600));
+/// Timeout for a window to close, which also doubles with each consecutive failure.
+const WINDOW_TIMEOUT: ExponentialBackoff =
+    ExponentialBackoff::new(Duration::from_secs(30), Duration::from_mins(128));
+
+/// Signals and incremental snapshots of a source. `C` is the cell type, and `E` builds events.
+pub struct Signals<C, E> {
+    connector: String,
+    config: SignalConfig,
+    snapshots: Snapshots<C, E>,
+    lists: Lists,
+    topic: Option<Topic>,
+    /// A signal from the topic that has not been executed yet.
+    arrived: Option<Signal>,
+    /// Whether there is progress that has not been added to an offset.
+    is_unsaved: bool,
+    backoff: ExponentialBackoff,
+    /// Earliest time at which the next chunk may be read.
+    retry_at: Instant,
+    /// Deadline for the open window to close.
+    window_deadline: Instant,
+}
+
+impl<C: Cell, E: Send + Sync> Signals<C, E> {
+    /// Resumes from the connector's stored offset.
+    ///
+    /// # Errors
+    /// The settings of the signal consumer are invalid.
+    pub fn start(config: &CdcConfig, offset: Option<&Json>) -> Result<Self, ConnectError> {
+        let connector = config.name.clone();
+        let config = config.signals.clone();
+        config.unused.iter().for_each(|warning| tracing::warn!(connector, "{warning}"));
+        let mut progress = offset.map(Progress::from_offset).unwrap_or_default();
+        let topic = offset.and_then(|offset| offset.get(TOPIC)?.as_str());
+        if topic.is_some_and(|topic| topic != config.topic) {
+            progress.topic_offset = None;
+        }
+        if !config.is_enabled() && !progress.tables.is_empty() {
+            tracing::warn!(connector, "incremental snapshot stopped: signals are turned off");
+            progress = Progress { topic_offset: progress.topic_offset, ..Progress::default() };
+        }
+        let start = |settings| {
+            Topic::start(settings, config.topic.as_str(), connector.as_str(), progress.topic_offset)
+        };
+        let topic = config.consumer.as_ref().map(start).transpose()?;
+        Ok(Signals {
+            snapshots: Snapshots::new(&connector, progress),
+            connector,
+            config,
+            lists: Lists::default(),
+            topic,
+            arrived: None,
+            is_unsaved: false,
+            backoff: RETRY_BACKOFF,
+            retry_at: Instant::now(),
+            window_deadline: Instant::now(),
+        })
+    }
+
+    /// Returns the table lists that the task needs to expand offsets.
+    pub fn lists(&self) -> Lists {
+        self.lists.clone()
+    }
+
+    /// Returns true while a chunk of this table is buffered.
+    pub fn holds(&self, schema: &str, table: &str) -> bool {
+        self.snapshots.holds(schema, table)
+    }
+
+    /// Discards the buffered chunk so that it is read again. Called when its table was altered, or
+    /// when its watermark may have been lost with a connection.
+    pub fn interrupt(&mut self) {
+        self.snapshots.interrupt();
+    }
+
+    /// Handles a row inserted into the signaling table. Must be called before any offset advances
+    /// past the row. The first three columns are the ID, type and data.
+    ///
+    /// # Errors
+    /// The tables could not be listed. The row must then be delivered again.
+    pub async fn inserted(
+        &mut self,
+        database: &mut dyn Database<C, E>,
+        row: &[C],
+    ) -> Result<(), ConnectError> {
+        let [id, kind, data] = [0, 1, 2].map(|position| text(row, position));
+        if kind == CLOSE {
+            self.reach_mark(&id, "-close");
+        } else if kind != OPEN && self.config.reads_table {
+            let signal = Signal::of_row(&id, &kind, &data);
+            let tables = self.tables(database, signal.needs_tables()).await?;
+            self.snapshots.apply(signal, &tables);
+            self.is_unsaved = true;
+        }
+        Ok(())
+    }
+
+    /// Handles a row deleted from the signaling table.
+    pub fn deleted(&mut self, row: &[C]) {
+        if self.config.deletes_marks {
+            self.reach_mark(&text(row, 0), "-open");
+        }
+    }
+
+    /// Handles a change to any table.
+    pub fn follow(&mut self, change: &Change<'_, C>) {
+        self.snapshots.follow(change);
+    }
+
+    /// Records that the stream has delivered all transactions before this log position.
+    pub fn reach(&mut self, position: u64) {
+        self.snapshots.reach(&Closing::Place(position));
+    }
+
+    /// Returns true if there is [work](Self::work) to do or there are [rows](Self::next_row) to
+    /// take.
+    pub fn is_due(&mut self) -> bool {
+        if self.arrived.is_none() {
+            self.arrived = self.topic.as_mut().and_then(|topic| topic.signals.try_recv().ok());
+        }
+        self.arrived.is_some()
+            || self.snapshots.is_closed()
+            || self.next_time().is_some_and(|time| time <= Instant::now())
+    }
+
+    /// Waits until a timer or a signal from the topic makes work [due](Self::is_due). Cancellation
+    /// safe.
+    pub async fn due(&mut self) {
+        if self.is_due() {
+            return;
+        }
+        let time = self.next_time();
+        let arrival = async {
+            match &mut self.topic {
+                Some(topic) => topic.signals.recv().await,
+                None => None,
+            }
+        };
+        let timer = async {
+            match time {
+                Some(time) => sleep_until(time).await,
+                None => pending().await,
+            }
+        };
+        self.arrived = tokio::select! {
+            Some(signal) = arrival => Some(signal),
+            () = timer => None,
+        };
+    }
+
+    /// Executes a signal from the topic, or reads the next chunk.
+    ///
+    /// # Errors
+    /// The connection is no longer usable.
+    pub async fn work(&mut self, database: &mut dyn Database<C, E>) -> Result<(), ConnectError> {
+        if let Some(needs_tables) = self.arrived.as_ref().map(Signal::needs_tables) {
+            let tables = self.tables(database, needs_tables).await?;
+            if let Some(signal) = self.arrived.take() {
+                self.snapshots.apply(signal, &tables);
+                self.is_unsaved = true;
+            }
+            return Ok(());
+        }
+        if self.next_time().is_none_or(|time| time > Instant::now()) {
+            return Ok(());
+        }
+        let Some((request, range)) = self.snapshots.wanted() else {
+            self.snapshots.interrupt();
+            self.retry_later(
+                "its window did not close: the connector is lagging far behind the database, \
+                 or is not receiving changes to signal.data.collection",
+            );
+            return Ok(());
+        };
+        let request = request.clone();
+        let range = range.cloned();
+        match reading::in_window(database, &self.config, &request, range.as_ref()).await {
+            Ok(Some((chunk, closing))) => {
+                let attempt = self.backoff.failures().saturating_add(1);
+                self.window_deadline = Instant::now() + WINDOW_TIMEOUT.delay_after(attempt);
+                self.snapshots.hold(chunk, closing);
+            }
+            Ok(None) => self.end_table(None),
+            Err(Failure::Refused(reason)) => self.end_table(Some(&reason)),
+            Err(Failure::Later(reason)) => self.retry_later(&reason),
+            Err(Failure::Lost(error)) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Takes the next row to emit; later offsets point past it. All rows must be taken before the
+    /// stream continues.
+    pub fn next_row(&mut self) -> Option<Row<C, E>> {
+        if self.snapshots.is_closed() {
+            self.is_unsaved = true;
+            self.backoff.reset();
+        }
+        self.snapshots.next_row()
+    }
+
+    /// Logs that a row was skipped. Failing the task instead would make it fail again on every
+    /// restart.
+    pub fn leave_out(&self, error: &ConnectError) {
+        tracing::error!(connector = self.connector, %error, "row left out of an incremental snapshot");
+    }
+
+    /// Returns true if there is progress that no offset includes yet. In an idle database, no
+    /// record would carry it.
+    pub fn is_unsaved(&self) -> bool {
+        self.is_unsaved
+    }
+
+    /// Adds the progress to an offset before it is sent to the task, using the compact form of
+    /// [`Lists`].
+    pub fn stamp(&mut self, mut offset: Json) -> Json {
+        self.is_unsaved = false;
+        let Json::Object(members) = &mut offset else { return offset };
+        if let Some(list) = self.snapshots.list() {
+            members.push((TABLES.to_owned(), self.lists.number(list).into()));
+        }
+        let progress = self.snapshots.progress();
+        progress.write(members);
+        if progress.topic_offset.is_some() {
+            members.push((TOPIC.to_owned(), self.config.topic.as_str().into()));
+        }
+        offset
+    }
+
+    /// Returns the names of the tables that a signal can request.
+    async fn tables(
+        &mut self,
+        database: &mut dyn Database<C, E>,
+        are_needed: bool,
+    ) -> Result<Vec<String>, ConnectError> {
+        let mut tables = if are_needed { database.tables().await? } else { Vec::new() };
+        tables.retain(|(schema, name)| !self.config.is_table(schema, name));
+        Ok(tables.iter().map(|(schema, name)| format!("{schema}.{name}")).collect())
+    }
+
+    fn reach_mark(&mut self, id: &str, end: &str) {
+        if let Some(window) = id.strip_suffix(end) {
+            self.snapshots.reach(&Closing::Mark(window.to_owned()));
+        }
+    }
+
+    fn next_time(&self) -> Option<Instant> {
+        if self.snapshots.is_waiting() {
+            Some(self.window_deadline)
+        } else {
+            self.snapshots.wanted().map(|_| self.retry_at)
+        }
+    }
+
+    fn end_table(&mut self, failure: Option<&str>) {
+        self.snapshots.end_table(failure);
+        self.is_unsaved = true;
+        self.backoff.reset();
+    }
+
+    fn retry_later(&mut self, reason: &str) {
+        let table = self.snapshots.progress().tables.front().map(|first| first.table.as_str());
+        tracing::warn!(
+            connector = self.connector,
+            table,
+            "a chunk of an incremental snapshot will be read again: {reason}"
+        );
+        self.retry_at = Instant::now() + self.backoff.next_delay();
+    }
+}
+
+/// Returns a column of the signaling table as a string, without `char` padding.
+fn text<C: Cell>(row: &[C], position: usize) -> String {
+    row.get(position).and_then(Cell::identity).unwrap_or_default().trim().to_owned()
+}

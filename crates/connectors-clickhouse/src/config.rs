@@ -1,0 +1,218 @@
+//! Pure. The sink's settings, with the names and defaults of ClickHouse's official connector.
+
+use std::collections::BTreeMap;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{
+    ConfigDef, ConfigKey, ConfigType, Properties, Settings, checks, invalid,
+};
+use ottla_connectors_common::keys::{
+    flag, given, is, mistake, number, required, text, unsupported,
+};
+
+/// Left out of the definition on purpose, because validation responses would expose any password in
+/// it.
+pub const CONNECTION_PROPERTIES: &str = "jdbcConnectionProperties";
+
+pub fn definition() -> ConfigDef {
+    ConfigDef::new([
+        required("hostname", "Server hostname."),
+        number("port", "HTTP port: usually 8443 with TLS, 8123 without.").or("8443"),
+        ConfigKey::new(
+            "ssl",
+            ConfigType::Boolean,
+            "Whether to use TLS. By default, TLS is used on ports 8443 and 443.",
+        )
+        .or_null(),
+        text("username", "Username for authentication.").or("default"),
+        text("password", "Password for authentication.").or(""),
+        text("database", "Database that contains the tables.")
+            .or("default")
+            .check(checks::non_empty),
+        text(
+            "topic2TableMap",
+            "Table names that differ from their topic names: TOPIC=TABLE,TOPIC=TABLE.",
+        ),
+        flag(
+            "enableDbTopicSplit",
+            "Split a topic name that contains dbTopicSplitChar exactly once into database and \
+             table.",
+        ),
+        text("dbTopicSplitChar", "Separator between the database and table in a topic name."),
+        flag(
+            "suppressTableExistenceException",
+            "Skip records for a table that does not exist, instead of waiting for it to be \
+             created.",
+        ),
+        text(
+            "clickhouseSettings",
+            "ClickHouse settings to apply to each insert: NAME=VALUE,NAME=VALUE.",
+        ),
+        text("insertFormat", "Format of string values: json, csv or tsv.").or("json").check(
+            |name, value| checks::one_of_any_case(name, value, &["json", "csv", "tsv", "none"]),
+        ),
+        flag(
+            "bypassSchemaValidation",
+            "Write a struct even if it lacks a value for a non-nullable column that has no \
+             default.",
+        ),
+        flag(
+            "ignorePartitionsWhenBatching",
+            "Write the records of all partitions of a topic in one insert.",
+        ),
+        number("timeoutSeconds", "Query timeout, in seconds.").or("30").check(checks::at_least_one),
+        number("clickhouseClientInsertTimeoutMs", "Insert timeout, in milliseconds.")
+            .or("240000")
+            .check(checks::at_least_one),
+        unsupported!(
+            "exactlyOnce",
+            "no state is kept in KeeperMap, so records since the last commit are duplicated \
+             after a crash"
+        ),
+        unsupported!(
+            "auto.evolve",
+            "columns are not added automatically; columns that you add are used starting with \
+             the next batch"
+        ),
+        unsupported!(
+            "debeziumCDCEnabled",
+            "use the transform ExtractNewRecordState with delete.tombstone.handling.mode=rewrite"
+        ),
+        unsupported!(
+            "dateTimeFormats",
+            "the server parses common time formats; use the TimestampConverter transform for \
+             others"
+        ),
+        unsupported!("proxyHost", "proxies are not supported"),
+        unsupported!("ssl_socket_sni", "the TLS server name is always taken from hostname"),
+    ])
+}
+
+/// Database and name of a table.
+pub type Table = (String, String);
+
+/// Task settings.
+pub struct SinkConfig {
+    pub settings: Settings,
+    pub is_encrypted: bool,
+    pub verifies_server: bool,
+    /// The path of a PEM file with trusted certificates.
+    pub root_certificates: Option<String>,
+    pub server_settings: BTreeMap<String, String>,
+    tables: BTreeMap<String, String>,
+}
+
+impl SinkConfig {
+    /// Parses the settings.
+    ///
+    /// # Errors
+    /// Fails if a setting is invalid or unsupported.
+    pub fn new(properties: &Properties) -> Result<SinkConfig, ConnectError> {
+        let settings = definition().parse(properties)?;
+        let has_secure_port = matches!(settings.number("port"), Some(443 | 8443));
+        let mut config = SinkConfig {
+            is_encrypted: settings.flag("ssl")
+                || has_secure_port && !properties.contains_key("ssl"),
+            verifies_server: true,
+            root_certificates: None,
+            server_settings: pairs(&settings, "clickhouseSettings")?,
+            tables: pairs(&settings, "topic2TableMap")?,
+            settings,
+        };
+        let waits = config.server_settings.get("wait_for_async_insert");
+        if waits.is_some_and(|waits| waits == "0" || waits.eq_ignore_ascii_case("false")) {
+            let reason = "With wait_for_async_insert=0 records would be lost unnoticed";
+            return Err(mistake("clickhouseSettings", reason));
+        }
+        config.read_connection(
+            properties.get(CONNECTION_PROPERTIES).map_or("", |text| text.trim()),
+        )?;
+        Ok(config)
+    }
+
+    fn read_connection(&mut self, text: &str) -> Result<(), ConnectError> {
+        for pair in text.split(['?', '&']).filter(|pair| !pair.is_empty()) {
+            let (name, value) = pair.split_once('=').unwrap_or_default();
+            match (name, value.to_ascii_lowercase().as_str()) {
+                ("ssl", "true") => self.is_encrypted = true,
+                ("ssl", "false") | ("sslmode", "strict") => {}
+                ("sslmode", "none") => self.verifies_server = false,
+                ("sslrootcert", _) => self.root_certificates = Some(value.to_owned()),
+                _ => {
+                    return Err(mistake(
+                        CONNECTION_PROPERTIES,
+                        "Only ssl, sslmode and sslrootcert are supported",
+                    ));
+                }
+            }
+        }
+        if self.root_certificates.is_some() && !self.is_encrypted {
+            Err(mistake(CONNECTION_PROPERTIES, "sslrootcert needs ssl=true"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns the table for a topic.
+    pub fn table(&self, topic: &str) -> Table {
+        let separator = given(&self.settings, "dbTopicSplitChar")
+            .filter(|_| self.settings.flag("enableDbTopicSplit"));
+        let split =
+            separator.and_then(|at| topic.split_once(at).filter(|parts| !parts.1.contains(at)));
+        let (database, name) =
+            split.unwrap_or((self.settings.text("database").unwrap_or_default(), topic));
+        (database.to_owned(), self.tables.get(name).map_or(name, String::as_str).replace('`', ""))
+    }
+
+    /// Returns the ClickHouse format name for string values.
+    pub fn text_format(&self) -> &'static str {
+        let mut formats = ["CSV", "TSV"].into_iter();
+        formats
+            .find(|format| is(&self.settings, "insertFormat", format))
+            .unwrap_or(super::rows::JSON)
+    }
+}
+
+/// Reads `NAME=VALUE,NAME=VALUE`.
+fn pairs(settings: &Settings, key: &str) -> Result<BTreeMap<String, String>, ConnectError> {
+    let items = settings.text(key).unwrap_or_default().split(',');
+    let pairs =
+        items.filter(|item| !item.trim().is_empty()).map(|item| match item.split_once('=') {
+            Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
+            None => Err(ConnectError::config(invalid(key, item, "Expected NAME=VALUE"))),
+        });
+    pairs.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn config(lines: &str) -> Result<SinkConfig, ConnectError> {
+        let pairs = lines.split(' ').chain(["hostname=h"]).filter_map(|line| line.split_once('='));
+        SinkConfig::new(&pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+    }
+
+    #[test]
+    fn topics_name_tables_and_ports_imply_tls() {
+        let split = config("enableDbTopicSplit=true dbTopicSplitChar=. topic2TableMap=b=`c`");
+        let tables = ["a.b", "b", "a.b.c"].map(|topic| split.as_ref().expect("valid").table(topic));
+        let names = tables.map(|(database, table)| format!("{database}/{table}"));
+        assert_eq!(names, ["a/c", "default/c", "default/a.b.c"]);
+        let lines = ["", "ssl=false", "port=8123", "port=1 jdbcConnectionProperties=?ssl=true"];
+        let encrypted = lines.map(|lines| config(lines).expect(lines).is_encrypted);
+        assert_eq!(encrypted, [true, false, false, true]);
+    }
+
+    #[test]
+    fn promises_that_are_not_kept_are_refused() {
+        for (line, reason) in [
+            ("exactlyOnce=true", "duplicated"),
+            ("clickhouseSettings=async_insert=1,wait_for_async_insert=0", "lost"),
+            ("jdbcConnectionProperties=?password=xyzzy", "sslmode"),
+        ] {
+            let message = config(line).err().expect(line).message;
+            assert!(message.contains(reason) && !message.contains("xyzzy"), "{message}");
+        }
+    }
+}

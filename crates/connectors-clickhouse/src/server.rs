@@ -1,0 +1,241 @@
+//! Runs statements over HTTP and classifies their errors. The HTTP status is of little use, because
+//! bad rows can cause either 400 or 500.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::json::Json;
+use ottla_connectors_common::keys::duration;
+use ottla_connectors_common::outbound::{Failure, client_tls};
+use ottla_http_client::header::{AUTHORIZATION, HeaderValue};
+use ottla_http_client::{HttpClient, Request, Response, authority, authorization, escaped};
+use ottla_tls::ClientTls;
+
+use crate::columns::Column;
+use crate::config::{SinkConfig, Table};
+
+/// Transient error codes: timeouts; memory, disk and part limits; unreachable replicas or Keeper;
+/// and read-only tables.
+const TRANSIENT_CODES: [u32; 22] = [
+    3, 107, 159, 164, 202, 203, 209, 210, 225, 236, 241, 242, 243, 252, 279, 285, 286, 319, 394,
+    425, 473, 999,
+];
+/// Codes for a table or a database that does not exist.
+const MISSING: [u32; 2] = [60, 81];
+/// Codes for rows that can't be parsed, do not fit their columns, or violate a constraint.
+const ROW_ERROR_CODES: [u32; 28] = [
+    6, 25, 26, 27, 32, 33, 38, 41, 53, 69, 70, 72, 117, 128, 130, 131, 153, 190, 321, 349, 376,
+    395, 407, 467, 469, 675, 676, 691,
+];
+/// Phrases that identify a row error when the error code is ambiguous.
+const ABOUT_ROWS: [&str; 2] = ["(at row ", "the value of key "];
+/// Identifies an insert that succeeds only if it is split. It shares its code with the transient
+/// "too many parts" error.
+const TOO_WIDE: &str = "Too many partitions for single INSERT";
+
+const TOKEN: &str = "insert_deduplication_token";
+/// Default settings for each insert, applied if the server supports them.
+const DEFAULT_INSERT_SETTINGS: [(&str, &str); 5] = [
+    ("input_format_skip_unknown_fields", "1"),
+    ("date_time_input_format", "best_effort"),
+    ("async_insert", "0"),
+    ("wait_for_async_insert", "1"),
+    (TOKEN, ""),
+];
+
+/// Failure of a statement.
+pub enum Refusal {
+    /// At least one row is bad.
+    Rows(ConnectError),
+    /// The table does not exist. That is retriable, as a migration may be replacing it.
+    Missing(Failure),
+    Other(Failure),
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Failure {
+        match refusal {
+            Refusal::Rows(error) => error.into(),
+            Refusal::Missing(failure) | Refusal::Other(failure) => failure,
+        }
+    }
+}
+
+/// A ClickHouse HTTP client.
+pub struct Server {
+    client: HttpClient,
+    url: String,
+    login: HeaderValue,
+    query_timeout: Duration,
+    insert_timeout: Duration,
+    /// The user's settings, which override the defaults.
+    settings: BTreeMap<String, String>,
+    /// The default settings that the server supports; `None` until it has been queried.
+    known: Option<Vec<(&'static str, &'static str)>>,
+}
+
+impl Server {
+    /// Creates a client without connecting.
+    ///
+    /// # Errors
+    /// Fails if the trusted certificates cannot be read.
+    pub fn new(config: &SinkConfig) -> Result<Server, ConnectError> {
+        let settings = &config.settings;
+        let user = settings.string("username");
+        let password = settings.secret("password");
+        let address = authority(&settings.string("hostname"), settings.number("port").unwrap_or(0));
+        Ok(Server {
+            client: HttpClient::new(config.is_encrypted.then(|| tls(config)).transpose()?),
+            url: format!("http{}://{address}", if config.is_encrypted { "s" } else { "" }),
+            login: authorization(&format!("{user}:{}", password.reveal())),
+            query_timeout: duration(settings, "timeoutSeconds") * 1000,
+            insert_timeout: duration(settings, "clickhouseClientInsertTimeoutMs"),
+            settings: config.server_settings.clone(),
+            known: None,
+        })
+    }
+
+    /// Fetches a table's current columns.
+    ///
+    /// # Errors
+    /// Fails if `DESCRIBE TABLE` fails.
+    pub async fn columns(&self, table: &Table) -> Result<Vec<Column>, Refusal> {
+        let rows = self.query(&format!("DESCRIBE TABLE {}", quoted(table))).await?;
+        Ok(rows.iter().filter_map(Column::described).collect())
+    }
+
+    /// Inserts rows. A table with deduplication accepts each `token` only once.
+    ///
+    /// # Errors
+    /// Fails if the server does not confirm the insert.
+    pub async fn insert(
+        &mut self,
+        table: &Table,
+        format: &str,
+        rows: Vec<u8>,
+        token: &str,
+    ) -> Result<(), Refusal> {
+        if self.known.is_none() {
+            self.known = Some(self.known_settings().await?);
+        }
+        let usual = self
+            .known
+            .iter()
+            .flatten()
+            .map(|&(name, value)| (name, if name == TOKEN { token } else { value }));
+        let own = self.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let statement = format!("INSERT INTO {} FORMAT {format}", quoted(table));
+        let mut parameters: BTreeMap<&str, &str> = usual.chain(own).collect();
+        parameters.insert("query", &statement);
+        self.post(&parameters, rows.into(), self.insert_timeout).await.map(drop)
+    }
+
+    async fn known_settings(&self) -> Result<Vec<(&'static str, &'static str)>, Refusal> {
+        let names = DEFAULT_INSERT_SETTINGS.map(|(name, _)| format!("'{name}'")).join(", ");
+        let rows = self
+            .query(&format!("SELECT name FROM system.settings WHERE name IN ({names})"))
+            .await?;
+        let has = |name: &str| rows.iter().any(|row| row.get("name") == Some(&name.into()));
+        Ok(DEFAULT_INSERT_SETTINGS.into_iter().filter(|(name, _)| has(name)).collect())
+    }
+
+    async fn query(&self, statement: &str) -> Result<Vec<Json>, Refusal> {
+        let body = format!("{statement} FORMAT JSONEachRow").into();
+        let answer = self.post(&BTreeMap::new(), body, self.query_timeout).await?;
+        let lines = answer.body().split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+        let rows: Result<_, _> = lines.map(Json::parse).collect();
+        rows.map_err(|_| Refusal::Other(Failure::from_response(&self.url, &answer)))
+    }
+
+    async fn post(
+        &self,
+        parameters: &BTreeMap<&str, &str>,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Response<Bytes>, Refusal> {
+        // Without this parameter an error may follow the status 200.
+        let mut url = format!("{}/?wait_end_of_query=1", self.url);
+        url.extend(
+            parameters.iter().map(|(name, value)| format!("&{}={}", escaped(name), escaped(value))),
+        );
+        let request = Request::post(url)
+            .header(AUTHORIZATION, self.login.clone())
+            .body(body)
+            .map_err(|error| {
+                Refusal::Other(
+                    ConnectError::config(format!("Invalid hostname or port: {error}")).into(),
+                )
+            })?;
+        match self.client.exchange(request, timeout).await {
+            Ok(answer) if answer.status().is_success() => Ok(answer),
+            Ok(answer) => Err(refusal(&self.url, &answer)),
+            Err(error) => Err(Refusal::Other(error.into())),
+        }
+    }
+}
+
+fn refusal(server: &str, answer: &Response<Bytes>) -> Refusal {
+    let failure = Failure::from_response(server, answer);
+    let text = String::from_utf8_lossy(answer.body());
+    let code =
+        text.split_once("Code: ").and_then(|(_, rest)| rest.split([',', '.']).next()?.parse().ok());
+    // A response without an error code comes from a proxy.
+    let Some(code) = code else { return Refusal::Other(failure) };
+    let message = failure.error.message;
+    let passes = TRANSIENT_CODES.contains(&code);
+    // A server that runs out of memory or time names the row that it was reading.
+    let is_about_rows = ABOUT_ROWS.iter().any(|words| text.contains(words)) && !passes;
+    if ROW_ERROR_CODES.contains(&code) || is_about_rows || text.contains(TOO_WIDE) {
+        Refusal::Rows(ConnectError::data(message))
+    } else if MISSING.contains(&code) {
+        Refusal::Missing(ConnectError::retriable(message).into())
+    } else if passes {
+        Refusal::Other(ConnectError::retriable(message).into())
+    } else {
+        Refusal::Other(ConnectError::connect(message).into())
+    }
+}
+
+fn quoted((database, name): &Table) -> String {
+    let escape = |name: &str| name.replace('\\', "\\\\").replace('`', "\\`");
+    format!("`{}`.`{}`", escape(database), escape(name))
+}
+
+fn tls(config: &SinkConfig) -> Result<ClientTls, ConnectError> {
+    let value_of = |key: &str| match (key, &config.root_certificates) {
+        ("ssl.truststore.type", Some(_)) => Some("PEM".to_owned()),
+        ("ssl.truststore.location", path) => path.clone(),
+        _ => None,
+    };
+    client_tls("ssl", &value_of, config.verifies_server)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_are_told_apart_by_their_codes() {
+        for (body, expected) in [
+            ("Code: 27. DB::Exception: Cannot parse input", "rows"),
+            ("Code: 49, e.displayText() = Unknown element (while read the value of key e)", "rows"),
+            ("Code: 252. DB::Exception: Too many partitions for single INSERT block", "rows"),
+            ("Code: 252. DB::Exception: Too many parts (3001)", "passes"),
+            ("Code: 241. DB::Exception: memory limit exceeded: (at row 7)", "passes"),
+            (r#"{"exception": "Code: 60. DB::Exception: Table a.b does not exist"}"#, "missing"),
+            ("Code: 497. DB::Exception: Not enough privileges", "fails"),
+            ("upstream connect error", "passes"),
+        ] {
+            let answer = Response::builder().status(500).body(Bytes::from(body)).expect("valid");
+            let found = match refusal("h:1", &answer) {
+                Refusal::Rows(_) => "rows",
+                Refusal::Missing(_) => "missing",
+                Refusal::Other(failure) if failure.error.is_retriable() => "passes",
+                Refusal::Other(_) => "fails",
+            };
+            assert_eq!(found, expected, "{body}");
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! Code shared by the built-in connectors. It depends on no particular connector or database.
+//!
+//! # Layout
+//! - [`keys`]: helpers that define and read settings
+//! - [`outbound`]: sockets, TLS and retries for the connectors' clients
+//! - [`topics`]: creates the topics that a connector needs
+//! - [`marks`]: placeholders for large values that a database did not send
+//! - [`time`], [`instants`], [`zone`]: SQL dates and times, ISO 8601 timestamps and time zones
+//! - [`hex`]: hexadecimal strings
+
+pub mod hex;
+pub mod instants;
+pub mod keys;
+pub mod marks;
+pub mod outbound;
+pub mod time;
+pub mod topics;
+pub mod zone;
+
+/// The version that all built-in connectors report: the Kafka release that they are compatible with.
+pub const VERSION: &str = "4.4.0";

@@ -1,0 +1,21 @@
+//! A sink and a source that accept the settings of Confluent's and Aiven's JDBC connectors.
+//!
+//! # Layout
+//! - `sink`: writes records as rows
+//! - `source`: polls tables for rows
+//! - `database`: the configured database, and the settings shared by the sink and the source
+//! - `dialect`: connections, errors and SQL identifiers
+//! - `postgres`, `mysql`: each database's types, statements and catalog queries
+//! - `times` (pure): arithmetic for `db.timezone`
+
+mod database;
+mod dialect;
+mod mysql;
+mod postgres;
+mod sink;
+mod source;
+mod times;
+
+use dialect::{DatabaseError, Dialect, Quotes, TableName};
+pub use sink::{AivenJdbcSink, PostgresSink};
+pub use source::{AivenJdbcSource, JdbcSource};

@@ -1,0 +1,301 @@
+//! The MySQL and MariaDB sink dialect: statements with inlined values, and queries for columns and
+//! indexes.
+
+use std::collections::BTreeMap;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::{Schema, Value};
+use ottla_connectors_mysql::client::{Flavor, MySqlError, Row};
+
+use super::session::{MySql, cell};
+use super::{literals, types};
+use crate::sink::{
+    Action, ColumnTimes, Existing, Failure, KeyMode, Run, SinkColumn, SinkConfig, SinkDialect,
+    statements,
+};
+use crate::{Dialect as _, Quotes, TableName};
+
+/// Error code for a table that does not exist.
+const NO_SUCH_TABLE: u16 = 1146;
+
+/// Statements that replace the session's time zone by its current offset, such as `+02:00`, and undo that.
+const USE_CURRENT_OFFSET: &str = "SET @ottla_zone = @@time_zone, time_zone = \
+    CONCAT(IF(NOW() < UTC_TIMESTAMP(), '', '+'), TIME_FORMAT(TIMEDIFF(NOW(), UTC_TIMESTAMP()), '%H:%i'))";
+const RESTORE_ZONE: &str = "SET time_zone = @ottla_zone";
+
+/// Column indexes in the result of `SHOW FULL COLUMNS`.
+const NAME: usize = 0;
+const TYPE: usize = 1;
+const COLLATION: usize = 2;
+const NULL: usize = 3;
+const KEY: usize = 4;
+const DEFAULT: usize = 5;
+const EXTRA: usize = 6;
+const COMMENT: usize = 8;
+
+/// Column indexes in the result of `SHOW INDEX`.
+const INDEX_NAME: usize = 2;
+const INDEX_COLUMN: usize = 4;
+
+impl SinkDialect for MySql {
+    const DEFINES_IN_TRANSACTIONS: bool = false;
+    const CHECK_CONSTRAINTS: Option<&'static str> = None;
+
+    fn table(full: &str) -> TableName {
+        match TableName::parse(full, Self::QUOTE) {
+            (table, ..=2) => table,
+            // Debezium's topic names include the source database. Ignore it, or a sink on the same
+            // server would write to the source tables.
+            (table, _) => TableName { schema: None, ..table },
+        }
+    }
+
+    fn type_of(&self, column: &SinkColumn, all: &[SinkColumn]) -> Option<String> {
+        // Keys that differ only in case or trailing spaces must remain distinct.
+        let collation = match self.connection.flavor() {
+            Flavor::MariaDb => "utf8mb4_nopad_bin",
+            Flavor::MySql if self.connection.version() >= (8, 0, 17) => "utf8mb4_0900_bin",
+            Flavor::MySql => "utf8mb4_bin",
+        };
+        types::type_of(column, all, collation)
+    }
+
+    fn default_of(
+        value: &Value,
+        schema: &Schema,
+        kind: &str,
+    ) -> Result<Option<String>, ConnectError> {
+        // A default that MySQL cannot represent, such as infinity, must not block all writes.
+        let default = literals::literal(value, schema, kind).ok().flatten();
+        Ok(default.map(|sql| if types::is_large(kind) { format!("({sql})") } else { sql }))
+    }
+
+    fn times_of(kind: &str) -> ColumnTimes {
+        match types::base(kind) {
+            "timestamp" => ColumnTimes::Instants,
+            "datetime" | "date" | "time" => ColumnTimes::Local,
+            _ => ColumnTimes::Other,
+        }
+    }
+
+    fn parameter(
+        value: &Value,
+        schema: &Schema,
+        kind: &str,
+    ) -> Result<Option<String>, ConnectError> {
+        literals::literal(value, schema, kind)
+    }
+
+    async fn begin_session(&mut self, config: &SinkConfig) -> Result<(), MySqlError> {
+        // Without strict mode, the server truncates long strings. Without NO_AUTO_VALUE_ON_ZERO, a
+        // key of 0 would be auto-incremented.
+        let has_key = matches!(config.key_mode, KeyMode::RecordKey | KeyMode::RecordValue);
+        let zero = if has_key { ",NO_AUTO_VALUE_ON_ZERO" } else { "" };
+        self.run(&format!("SET SESSION sql_mode = 'STRICT_ALL_TABLES{zero}'")).await
+    }
+
+    async fn existing(&mut self, table: &str) -> Result<BTreeMap<String, Existing>, MySqlError> {
+        let rows = match self.connection.query(&format!("SHOW FULL COLUMNS FROM {table}")).await {
+            Err(error) if error.code() == NO_SUCH_TABLE => Vec::new(),
+            rows => rows?,
+        };
+        let column = |row: &Row| {
+            let is_filled =
+                matches!(row.get(DEFAULT), Some(Some(_))) || !cell(row, EXTRA).is_empty();
+            // A primary key column cannot be made nullable.
+            let is_required = cell(row, NULL) == "NO" && !is_filled && cell(row, KEY) != "PRI";
+            (
+                cell(row, NAME).to_owned(),
+                Existing { kind: cell(row, TYPE).to_lowercase(), is_required },
+            )
+        };
+        Ok(rows.iter().map(column).collect())
+    }
+
+    async fn relaxation(
+        &mut self,
+        quotes: Quotes,
+        table: &str,
+        column: &str,
+    ) -> Result<String, MySqlError> {
+        // MODIFY requires the full column definition.
+        let rows = self.connection.query(&format!("SHOW FULL COLUMNS FROM {table}")).await?;
+        let found = rows.iter().find(|row| cell(row, NAME).eq_ignore_ascii_case(column));
+        // If the column was just dropped, the statement fails and the writer reloads the metadata.
+        let (kind, collation, comment) = found.map_or(("INT", "", ""), |row| {
+            (cell(row, TYPE), cell(row, COLLATION), cell(row, COMMENT))
+        });
+        let collate = if collation.is_empty() { "" } else { "COLLATE" };
+        let column = quotes.name(column);
+        let comment = comment.replace('\\', "\\\\").replace('\'', "''");
+        Ok(format!(
+            "ALTER TABLE {table} MODIFY {column} {kind} {collate} {collation} NULL COMMENT '{comment}'"
+        ))
+    }
+
+    async fn upsert_flaw(
+        &mut self,
+        table: &str,
+        columns: &[SinkColumn],
+    ) -> Result<Option<String>, MySqlError> {
+        let rows =
+            self.connection.query(&format!("SHOW INDEX FROM {table} WHERE Non_unique = 0")).await?;
+        let mut indexes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for row in &rows {
+            indexes.entry(cell(row, INDEX_NAME)).or_default().push(cell(row, INDEX_COLUMN));
+        }
+        Ok(flaw(&indexes, columns))
+    }
+
+    async fn write(&mut self, quotes: Quotes, run: &Run) -> Result<(), Failure> {
+        let is_instant =
+            |column: &SinkColumn| Self::times_of(&column.kind) == ColumnTimes::Instants;
+        if !run.columns.iter().any(is_instant) {
+            return self.write_rows(quotes, run).await;
+        }
+        // In a zone with daylight saving time, a string cannot identify an instant in the repeated
+        // hour. The zone's current fixed offset has no such hour, and gives `NOW()` the same value
+        // in defaults and triggers.
+        let broken = |error| Failure::broken(error, "cannot set the session's time zone");
+        self.run(USE_CURRENT_OFFSET).await.map_err(broken)?;
+        let written = self.write_rows(quotes, run).await;
+        let restored = self.run(RESTORE_ZONE).await.map_err(broken);
+        written.and(restored)
+    }
+}
+
+impl MySql {
+    async fn write_rows(&mut self, quotes: Quotes, run: &Run) -> Result<(), Failure> {
+        // Omit the statement, because row values must not appear in the task's status.
+        let refused = |error: MySqlError| {
+            Failure::refused(error, &format!("cannot write to {}", quotes.table(&run.table)))
+        };
+        let mut rows = run.rows.as_slice();
+        let bytes_max = self.connection.statement_bytes_max();
+        while let [row, ..] = rows {
+            let values = values(row);
+            let (sql, count) = match run.action {
+                Action::Update => (statements::update(quotes, run, &values), 1),
+                Action::Change if self.has_row(quotes, run, &values).await.map_err(refused)? => {
+                    (statements::update(quotes, run, &values), 1)
+                }
+                Action::Change => insert(quotes, run, &rows[..1], bytes_max),
+                // Delete row by row. A single statement would choose its own order and could
+                // violate foreign keys.
+                Action::Delete => (statements::delete(quotes, run, &values), 1),
+                Action::Insert | Action::Upsert => insert(quotes, run, rows, bytes_max),
+            };
+            self.run(&sql).await.map_err(refused)?;
+            rows = &rows[count..];
+        }
+        Ok(())
+    }
+
+    /// Returns true if a row with this key exists, and locks it until the transaction ends.
+    async fn has_row(
+        &mut self,
+        quotes: Quotes,
+        run: &Run,
+        values: &[&str],
+    ) -> Result<bool, MySqlError> {
+        let table = quotes.table(&run.table);
+        let condition = statements::condition(quotes, run, values);
+        let sql = format!("SELECT 1 FROM {table}{condition} LIMIT 1 FOR UPDATE");
+        Ok(!self.connection.query(&sql).await?.is_empty())
+    }
+}
+
+fn values(row: &[Option<String>]) -> Vec<&str> {
+    row.iter().map(|value| value.as_deref().unwrap_or("NULL")).collect()
+}
+
+/// Builds an `INSERT` for as many rows as fit in `bytes_max`, but at least one. Returns the
+/// statement and the row count.
+fn insert(
+    quotes: Quotes,
+    run: &Run,
+    rows: &[Vec<Option<String>>],
+    bytes_max: usize,
+) -> (String, usize) {
+    let end = match run.action {
+        Action::Insert => String::new(),
+        _ => {
+            let (keys, others) = run.keys_and_others();
+            let set = |column: &SinkColumn| format!("{0}=VALUES({0})", quotes.name(&column.name));
+            let sets: Vec<String> =
+                if others.is_empty() { keys } else { others }.iter().map(set).collect();
+            format!(" ON DUPLICATE KEY UPDATE {}", sets.join(","))
+        }
+    };
+    let mut sql = format!("{} VALUES ", statements::insert(quotes, run));
+    let mut count = 0;
+    for row in rows {
+        let row = format!("{}({})", if count == 0 { "" } else { "," }, values(row).join(","));
+        if count > 0 && sql.len() + row.len() + end.len() > bytes_max {
+            break;
+        }
+        sql.push_str(&row);
+        count += 1;
+    }
+    sql.push_str(&end);
+    (sql, count)
+}
+
+/// Checks the unique indexes against the key. A MySQL upsert cannot specify its key: it updates the
+/// first row that any unique index matches.
+fn flaw(unique: &BTreeMap<&str, Vec<&str>>, columns: &[SinkColumn]) -> Option<String> {
+    let column = |name: &&str| columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
+    let is_key = |name: &&str| column(name).is_some_and(|column| column.is_key);
+    let keys = columns.iter().filter(|column| column.is_key).count();
+    let is_of_others = |names: &[&str]| {
+        names.iter().any(|name| column(name).is_some())
+            && names.iter().filter(|name| is_key(name)).count() < keys
+    };
+    if let Some((index, _)) = unique.iter().find(|(_, names)| is_of_others(names)) {
+        return Some(format!(
+            "an upsert overwrites a row with a different key if that row has the same values \
+             in the unique index {index}"
+        ));
+    }
+    let has_key = unique.values().any(|names| names.iter().all(is_key));
+    (!has_key)
+        .then(|| "there is no unique index on the key columns: each upsert adds a row".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statements_take_the_rows_that_fit_into_a_packet() {
+        let run = statements::example(
+            Action::Upsert,
+            &[["1", "2", "3"], ["4", "5", "6"], ["7", "8", "9"]],
+        );
+        let sql = |bytes_max| insert(Quotes(Some('`')), &run, &run.rows, bytes_max);
+        let two = "INSERT INTO `s`.`t` (`id`,`a`,`b`) VALUES (1,2,3),(4,5,6) \
+                   ON DUPLICATE KEY UPDATE `a`=VALUES(`a`),`b`=VALUES(`b`)";
+        assert_eq!(sql(two.len()), (two.to_owned(), 2));
+        assert_eq!([0, two.len() - 1, 1000].map(|bytes_max| sql(bytes_max).1), [1, 1, 3]);
+    }
+
+    #[test]
+    fn topics_of_debezium_name_no_database() {
+        let name = |full| MySql::table(full).full_name();
+        assert_eq!(
+            ["srv.shop.orders", "shop.orders", "`a.b.c`"].map(name),
+            ["orders", "shop.orders", "a.b.c"]
+        );
+    }
+
+    #[test]
+    fn indexes_that_mislead_an_upsert_are_named() {
+        let columns = statements::example(Action::Upsert, &[]).columns;
+        let flaw = |other: &[&'static str]| {
+            flaw(&BTreeMap::from([("PRIMARY", vec!["ID"]), ("other", other.to_vec())]), &columns)
+        };
+        assert!(flaw(&["a"]).is_some_and(|sentence| sentence.ends_with("index other")));
+        assert_eq!([flaw(&["id", "a"]), flaw(&["counted"])], [None, None]);
+        assert!(super::flaw(&BTreeMap::new(), &columns).is_some());
+    }
+}

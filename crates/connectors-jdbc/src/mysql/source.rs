@@ -1,0 +1,260 @@
+//! The MySQL and MariaDB source dialect: lists tables and maps column types as Confluent's source
+//! does.
+//!
+//! The server sends and compares `TIMESTAMP` values in the session's zone, where the hour before a
+//! clock change is ambiguous. They are therefore read and compared as `UNIX_TIMESTAMP(column)`,
+//! which is the stored number.
+
+use std::ops::Range;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use ottla_connect_api::data::calendar::DAY_MS;
+use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
+use ottla_connectors_cdc::forms::decimal_schema;
+use ottla_connectors_common::time::{self, DAY_US, SECOND_US};
+use ottla_connectors_mysql::binlog::{Date, DateTime};
+use ottla_connectors_mysql::client::{self, Column, ColumnType, MySqlError};
+
+use super::session::{MySql, cell};
+use crate::source::{
+    Clock, ColumnRole, Numbers, Origin, Row, RowTime, SourceColumn, SourceDialect, TableType,
+    TimeKind,
+};
+use crate::{Dialect as _, Quotes, TableName};
+
+const QUOTES: Quotes = Quotes(Some(MySql::QUOTE));
+/// Seconds since 1970 that `FROM_UNIXTIME` converts on every server, with a margin of one day.
+const CONVERTIBLE_SECONDS: Range<i64> = 86_400..i32::MAX as i64 - 86_400;
+
+impl SourceDialect for MySql {
+    type Form = ColumnType;
+
+    fn row_time(columns: &[(&str, TimeKind)]) -> RowTime {
+        let names = columns.iter().map(|(name, _)| QUOTES.name(name));
+        if columns.iter().any(|(_, kind)| *kind == TimeKind::Local) {
+            return RowTime::first_of(names, TimeKind::Local);
+        }
+        let seconds = names.map(|name| format!("UNIX_TIMESTAMP({name})"));
+        let mut time = RowTime::first_of(seconds, TimeKind::Instant);
+        if let [(name, _)] = columns {
+            time.order = QUOTES.name(name);
+        }
+        time
+    }
+
+    fn local_time(us: i64) -> String {
+        format!("'{}'", time::timestamp_text(us))
+    }
+
+    fn instant(us: i64) -> String {
+        let us = us.max(0);
+        format!("{}.{:06}", us / SECOND_US, us % SECOND_US)
+    }
+
+    fn instant_us(text: &str) -> Option<i64> {
+        let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
+        format!("{seconds}{fraction:0<6.6}").parse().ok()
+    }
+
+    fn index_condition(time: &RowTime, since_us: i64) -> Option<String> {
+        let seconds = since_us / SECOND_US;
+        // The second term is the earlier one if clocks are set back within three hours.
+        (time.order != time.value && CONVERTIBLE_SECONDS.contains(&seconds)).then(|| {
+            format!(
+                "{} >= LEAST(FROM_UNIXTIME({seconds}), FROM_UNIXTIME({seconds} + 10800) - INTERVAL 3 HOUR)",
+                time.order
+            )
+        })
+    }
+
+    async fn clock(&mut self) -> Result<Clock, MySqlError> {
+        let rows = self.connection.query("SELECT UTC_TIMESTAMP(), NOW()").await?;
+        let us = |index| time::timestamp_us(cell(rows.first()?, index));
+        let clock = us(0).zip(us(1)).map(|(instant_us, local_us)| Clock { instant_us, local_us });
+        clock.ok_or_else(|| MySqlError::protocol("the server returned an invalid current time"))
+    }
+
+    async fn auto_increment_column(
+        &mut self,
+        origin: &Origin,
+    ) -> Result<Option<String>, MySqlError> {
+        let columns = self.describe(origin).await?;
+        Ok(columns.into_iter().find(Column::is_auto_increment).map(|column| column.name))
+    }
+
+    fn value(column: &SourceColumn<ColumnType>, sent: &[u8]) -> Result<Value, String> {
+        read(column.form, &column.schema, sent).ok_or_else(|| {
+            format!(
+                "{} is not a valid {}",
+                String::from_utf8_lossy(sent),
+                column.schema.kind.name()
+            )
+        })
+    }
+
+    async fn tables(&mut self, types: &[TableType]) -> Result<Vec<TableName>, MySqlError> {
+        let sql = "SELECT table_schema, table_name, table_type FROM information_schema.tables \
+                   WHERE table_schema NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys') ORDER BY 1, 2";
+        let is_wanted = |row: &&client::Row| match cell(row, 2) {
+            "BASE TABLE" | "SYSTEM VERSIONED" => types.contains(&TableType::Table),
+            "VIEW" => types.contains(&TableType::View),
+            _ => false,
+        };
+        let name = |row: &client::Row| TableName {
+            schema: Some(cell(row, 0).to_owned()),
+            name: cell(row, 1).to_owned(),
+        };
+        Ok(self.connection.query(sql).await?.iter().filter(is_wanted).map(name).collect())
+    }
+
+    async fn columns(
+        &mut self,
+        origin: &Origin,
+        _numbers: Numbers,
+    ) -> Result<Vec<SourceColumn<ColumnType>>, MySqlError> {
+        let all = self.describe(origin).await?;
+        let known = all.into_iter().filter_map(|column| {
+            let schema = Schema { optional: column.is_nullable(), ..schema_of(&column)? };
+            let selected = match column.kind {
+                // The server prints only six digits of a FLOAT, so convert it to a double.
+                ColumnType::Float => format!("{} + 0e0", QUOTES.name(&column.name)),
+                ColumnType::Bit => format!("{} + 0", QUOTES.name(&column.name)),
+                // MariaDB converts the zero timestamp to null.
+                ColumnType::Timestamp if !column.is_nullable() => {
+                    format!("COALESCE(UNIX_TIMESTAMP({}), 0)", QUOTES.name(&column.name))
+                }
+                ColumnType::Timestamp => format!("UNIX_TIMESTAMP({})", QUOTES.name(&column.name)),
+                _ => QUOTES.name(&column.name),
+            };
+            Some(SourceColumn {
+                role: role_of(&column),
+                name: column.name,
+                selected,
+                schema: Arc::new(schema),
+                form: column.kind,
+            })
+        });
+        Ok(known.collect())
+    }
+
+    async fn select(&mut self, sql: &str) -> Result<(), MySqlError> {
+        self.run("START TRANSACTION READ ONLY").await?;
+        self.connection.select(sql).await?;
+        self.has_rows = true;
+        Ok(())
+    }
+
+    async fn fetch(&mut self, rows_max: usize) -> Result<Vec<Row>, MySqlError> {
+        let mut rows: Vec<Row> = Vec::new();
+        while self.has_rows && rows.len() < rows_max {
+            match self.connection.next_row().await? {
+                Some(row) => rows.push(row.map(|sent| sent.map(<[u8]>::to_vec)).collect()),
+                None => self.has_rows = false,
+            }
+        }
+        Ok(rows)
+    }
+}
+
+impl MySql {
+    async fn describe(&mut self, origin: &Origin) -> Result<Vec<Column>, MySqlError> {
+        let sql = format!("SELECT * FROM {} LIMIT 0", origin.sql(QUOTES));
+        let columns = self.connection.select(&sql).await?;
+        while self.connection.next_row().await?.is_some() {}
+        Ok(columns)
+    }
+}
+
+fn role_of(column: &Column) -> ColumnRole {
+    // `NOW()` has whole seconds even when it is written to a column with fractions.
+    let time = |kind| ColumnRole::Time { kind, resolution_us: SECOND_US };
+    match column.kind {
+        ColumnType::Timestamp => time(TimeKind::Instant),
+        ColumnType::DateTime => time(TimeKind::Local),
+        ColumnType::Date => ColumnRole::Time { kind: TimeKind::Local, resolution_us: DAY_US },
+        ColumnType::Tiny
+        | ColumnType::Short
+        | ColumnType::Medium
+        | ColumnType::Long
+        | ColumnType::LongLong => ColumnRole::Integer,
+        ColumnType::Decimal if column.decimals == 0 => ColumnRole::Integer,
+        _ => ColumnRole::Other,
+    }
+}
+
+/// Returns a column's schema, or `None` for types that are omitted from records.
+fn schema_of(column: &Column) -> Option<Schema> {
+    let by_sign = |signed, unsigned| if column.is_unsigned() { unsigned } else { signed };
+    Some(Schema::new(match column.kind {
+        ColumnType::Tiny => by_sign(SchemaType::Int8, SchemaType::Int16),
+        ColumnType::Short => by_sign(SchemaType::Int16, SchemaType::Int32),
+        ColumnType::Medium | ColumnType::Long => by_sign(SchemaType::Int32, SchemaType::Int64),
+        ColumnType::Bit if column.length < 8 => SchemaType::Int8,
+        ColumnType::LongLong | ColumnType::Bit => SchemaType::Int64,
+        ColumnType::Float => SchemaType::Float32,
+        ColumnType::Double => SchemaType::Float64,
+        ColumnType::Decimal => {
+            // The length includes the sign and the decimal point.
+            let others = u32::from(!column.is_unsigned()) + u32::from(column.decimals > 0);
+            let precision = i32::try_from(column.length.saturating_sub(others)).ok();
+            return Some(decimal_schema(column.decimals.into(), precision));
+        }
+        ColumnType::Date | ColumnType::Year => return Some(Schema::logical(logical::DATE, 0)),
+        ColumnType::Time => return Some(Schema::logical(logical::TIME, 0)),
+        ColumnType::DateTime | ColumnType::Timestamp => {
+            return Some(Schema::logical(logical::TIMESTAMP, 0));
+        }
+        ColumnType::Char | ColumnType::VarChar | ColumnType::Blob if column.is_binary() => {
+            SchemaType::Bytes
+        }
+        ColumnType::Geometry | ColumnType::Vector => SchemaType::Bytes,
+        ColumnType::Char
+        | ColumnType::VarChar
+        | ColumnType::Blob
+        | ColumnType::Enum
+        | ColumnType::Set
+        | ColumnType::Json => SchemaType::String,
+        ColumnType::Null | ColumnType::Other(_) => return None,
+    }))
+}
+
+fn read(form: ColumnType, schema: &Schema, sent: &[u8]) -> Option<Value> {
+    fn number<T: FromStr>(sent: &[u8]) -> Option<T> {
+        std::str::from_utf8(sent).ok()?.parse().ok()
+    }
+    // A date with a zero part becomes null, or the Unix epoch in a NOT NULL column.
+    let date =
+        |ms: Option<i64>| ms.or((!schema.optional).then_some(0)).map_or(Value::Null, Value::Date);
+    let day = |day: Date| date(day.days().map(|days| i64::from(days) * DAY_MS));
+    Some(match (form, schema.kind) {
+        (ColumnType::Decimal, _) => {
+            long_decimal::value(std::str::from_utf8(sent).ok()?, schema.scale()?)?
+        }
+        (ColumnType::Date, _) => day(Date::parse(sent)?),
+        (ColumnType::Year, _) => match number(sent)? {
+            0 => date(None),
+            year => day(Date { year, month: 1, day: 1 }),
+        },
+        (ColumnType::Time, _) => {
+            let text = std::str::from_utf8(sent).ok()?;
+            let ms = time::time_us(text.trim_start_matches('-'))? / 1000;
+            Value::Date(if text.starts_with('-') { -ms } else { ms })
+        }
+        (ColumnType::Timestamp, _) => {
+            let us = MySql::instant_us(std::str::from_utf8(sent).ok()?)?;
+            date((us != 0).then_some(us / 1000))
+        }
+        (ColumnType::DateTime, _) => {
+            date(DateTime::parse(sent)?.epoch_us().map(|us| us.div_euclid(1000)))
+        }
+        (_, SchemaType::Int8) => Value::Int8(number(sent)?),
+        (_, SchemaType::Int16) => Value::Int16(number(sent)?),
+        (_, SchemaType::Int32) => Value::Int32(number(sent)?),
+        (_, SchemaType::Int64) => Value::Int64(number(sent)?),
+        (_, SchemaType::Float32) => Value::Float32(number(sent)?),
+        (_, SchemaType::Float64) => Value::Float64(number(sent)?),
+        (_, SchemaType::Bytes) => Value::Bytes(sent.to_vec().into()),
+        _ => Value::String(String::from_utf8_lossy(sent).into_owned()),
+    })
+}

@@ -1,0 +1,159 @@
+//! The PostgreSQL sink dialect: one parameterized statement per run of rows, and the query for a
+//! table's columns.
+
+use std::collections::BTreeMap;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::{Schema, Value};
+use ottla_connectors_postgres::connection::Row;
+use ottla_connectors_postgres::error::PgError;
+use ottla_connectors_postgres::source::catalog::literal;
+
+use super::{Postgres, values};
+use crate::sink::{
+    Action, ColumnTimes, Existing, Failure, Run, SinkColumn, SinkConfig, SinkDialect, statements,
+};
+use crate::{Dialect as _, Quotes, TableName};
+
+/// SQLSTATE for a null value in a `NOT NULL` column.
+const NOT_NULL_VIOLATION: &str = "23502";
+
+impl SinkDialect for Postgres {
+    const DEFINES_IN_TRANSACTIONS: bool = true;
+    const CHECK_CONSTRAINTS: Option<&'static str> = Some("SET CONSTRAINTS ALL IMMEDIATE");
+
+    fn table(full: &str) -> TableName {
+        TableName::parse(full, Self::QUOTE).0
+    }
+
+    fn type_of(&self, column: &SinkColumn, _all: &[SinkColumn]) -> Option<String> {
+        values::type_of(&column.schema)
+    }
+
+    fn default_of(
+        value: &Value,
+        schema: &Schema,
+        _kind: &str,
+    ) -> Result<Option<String>, ConnectError> {
+        Ok(values::text(value, schema, "")?.as_deref().map(literal))
+    }
+
+    fn times_of(kind: &str) -> ColumnTimes {
+        values::times_of(kind)
+    }
+
+    fn parameter(
+        value: &Value,
+        schema: &Schema,
+        kind: &str,
+    ) -> Result<Option<String>, ConnectError> {
+        values::text(value, schema, kind)
+    }
+
+    async fn begin_session(&mut self, _config: &SinkConfig) -> Result<(), PgError> {
+        Ok(())
+    }
+
+    async fn existing(&mut self, table: &str) -> Result<BTreeMap<String, Existing>, PgError> {
+        // A domain over a time is reported as its base type, which decides how the time is written.
+        let sql = format!(
+            "SELECT attname, format_type(CASE WHEN typtype = 'd' AND typcategory = 'D' THEN typbasetype ELSE atttypid END, -1), \
+             attnotnull AND NOT atthasdef AND attidentity = '' FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \
+             WHERE attrelid = to_regclass({}) AND attnum > 0 AND NOT attisdropped",
+            literal(table)
+        );
+        let column = |row: Row| {
+            let mut cells = row.into_iter().map(Option::unwrap_or_default);
+            let name = cells.next()?;
+            Some((name, Existing { kind: cells.next()?, is_required: cells.next()? == "t" }))
+        };
+        Ok(self.connection.query(&sql).await?.into_iter().filter_map(column).collect())
+    }
+
+    async fn relaxation(
+        &mut self,
+        quotes: Quotes,
+        table: &str,
+        column: &str,
+    ) -> Result<String, PgError> {
+        Ok(format!("ALTER TABLE {table} ALTER {} DROP NOT NULL", quotes.name(column)))
+    }
+
+    async fn upsert_flaw(
+        &mut self,
+        _table: &str,
+        _columns: &[SinkColumn],
+    ) -> Result<Option<String>, PgError> {
+        // ON CONFLICT specifies the key, so the statement fails if no index matches it or if
+        // another unique index is violated.
+        Ok(None)
+    }
+
+    async fn write(&mut self, quotes: Quotes, run: &Run) -> Result<(), Failure> {
+        let sql = statement(quotes, run);
+        let written = self.connection.execute(&sql, &run.rows).await;
+        written.map(drop).map_err(|error| Failure {
+            lacks_unsent: run.action == Action::Change && error.code() == NOT_NULL_VIOLATION,
+            ..Failure::refused(error, &format!("cannot run {sql}"))
+        })
+    }
+}
+
+/// Builds the statement that is executed for each row of a run.
+fn statement(quotes: Quotes, run: &Run) -> String {
+    let placeholders: Vec<String> =
+        (1..=run.columns.len()).map(|index| format!("${index}")).collect();
+    let placeholders: Vec<&str> = placeholders.iter().map(String::as_str).collect();
+    let insert = statements::insert(quotes, run);
+    match run.action {
+        Action::Insert => format!("{insert} VALUES ({})", placeholders.join(",")),
+        Action::Upsert => {
+            format!("{insert} VALUES ({}) {}", placeholders.join(","), conflict(quotes, run))
+        }
+        Action::Update => statements::update(quotes, run, &placeholders),
+        Action::Delete => statements::delete(quotes, run, &placeholders),
+        Action::Change => {
+            let values = placeholders
+                .iter()
+                .zip(run.columns.iter())
+                .map(|(placeholder, column)| format!("CAST({placeholder} AS {})", column.kind));
+            format!(
+                "WITH changed AS ({} RETURNING 1) {insert} SELECT {} WHERE NOT EXISTS (SELECT FROM changed) {}",
+                statements::update(quotes, run, &placeholders),
+                values.collect::<Vec<_>>().join(","),
+                conflict(quotes, run)
+            )
+        }
+    }
+}
+
+/// Builds the `ON CONFLICT` clause of an upsert.
+fn conflict(quotes: Quotes, run: &Run) -> String {
+    let (keys, others) = run.keys_and_others();
+    let keys = statements::list(quotes, keys);
+    let set = |column: &SinkColumn| format!("{0}=EXCLUDED.{0}", quotes.name(&column.name));
+    match others.iter().map(set).collect::<Vec<_>>().join(",") {
+        sets if sets.is_empty() => format!("ON CONFLICT ({keys}) DO NOTHING"),
+        sets => format!("ON CONFLICT ({keys}) DO UPDATE SET {sets}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statements_follow_action_and_key() {
+        let sql = |action, quote| statement(Quotes(quote), &statements::example(action, &[]));
+        assert_eq!(
+            sql(Action::Insert, Some('"')),
+            r#"INSERT INTO "s"."t" ("id","a","b") VALUES ($1,$2,$3)"#
+        );
+        assert!(
+            sql(Action::Upsert, Some('"'))
+                .ends_with(r#"ON CONFLICT ("id") DO UPDATE SET "a"=EXCLUDED."a","b"=EXCLUDED."b""#)
+        );
+        assert_eq!(sql(Action::Update, None), "UPDATE s.t SET a = $2, b = $3 WHERE id = $1");
+        assert_eq!(sql(Action::Delete, None), "DELETE FROM s.t WHERE id = $1");
+    }
+}

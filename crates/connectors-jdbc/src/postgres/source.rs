@@ -1,0 +1,234 @@
+//! The PostgreSQL source dialect: lists tables and maps columns to Kafka Connect types.
+
+use std::sync::Arc;
+
+use ottla_connect_api::data::{Schema, Value};
+use ottla_connectors_common::time::{self, DAY_US};
+use ottla_connectors_postgres::error::PgError;
+use ottla_connectors_postgres::source::catalog;
+use ottla_connectors_postgres::source::types::{
+    BinaryMode, DecimalMode, Kind, Modes, PgTypes, TimeMode, numeric,
+};
+
+use super::Postgres;
+use super::values::in_utc;
+use crate::source::{
+    Clock, ColumnRole, Numbers, Origin, Row, RowTime, SourceColumn, SourceDialect, TableType,
+    TimeKind,
+};
+use crate::{Dialect as _, Quotes, TableName};
+
+/// OIDs of `timestamp` and `timestamptz`, which this source represents in the same way.
+const TIMESTAMP: u32 = 1114;
+const TIMESTAMPTZ: u32 = 1184;
+
+impl SourceDialect for Postgres {
+    type Form = Kind;
+
+    fn row_time(columns: &[(&str, TimeKind)]) -> RowTime {
+        let has_instant = columns.iter().any(|(_, kind)| *kind == TimeKind::Instant);
+        let kind = if has_instant { TimeKind::Instant } else { TimeKind::Local };
+        RowTime::first_of(columns.iter().map(|(name, _)| catalog::identifier(name)), kind)
+    }
+
+    fn local_time(us: i64) -> String {
+        // A literal without a type takes the type of the column, and a date would drop the time of day.
+        format!("TIMESTAMP '{}'", time::timestamp_text(us))
+    }
+
+    fn instant(us: i64) -> String {
+        format!("'{}'", in_utc(&time::timestamp_text(us)))
+    }
+
+    fn instant_us(text: &str) -> Option<i64> {
+        time::timestamp_us(text)
+    }
+
+    fn index_condition(_time: &RowTime, _since_us: i64) -> Option<String> {
+        None
+    }
+
+    async fn clock(&mut self) -> Result<Clock, PgError> {
+        let rows = self.connection.query("SELECT now(), localtimestamp").await?;
+        let us = |index: usize| time::timestamp_us(rows.first()?.get(index)?.as_deref()?);
+        let clock = us(0).zip(us(1)).map(|(instant_us, local_us)| Clock { instant_us, local_us });
+        clock.ok_or_else(|| PgError::protocol("the server returned an invalid current time"))
+    }
+
+    async fn auto_increment_column(&mut self, origin: &Origin) -> Result<Option<String>, PgError> {
+        let rows = format!("SELECT * FROM {}", origin.sql(Quotes(Some(Self::QUOTE))));
+        for column in self.connection.describe(&rows).await? {
+            let (table, number) = column.origin;
+            let sql = format!(
+                "SELECT 1 FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum \
+                 WHERE a.attrelid = {table} AND a.attnum = {number} \
+                 AND (a.attidentity <> '' OR pg_get_expr(d.adbin, d.adrelid) LIKE 'nextval(%')"
+            );
+            if !self.connection.query(&sql).await?.is_empty() {
+                return Ok(Some(column.name));
+            }
+        }
+        Ok(None)
+    }
+
+    fn value(column: &SourceColumn<Kind>, sent: &[u8]) -> Result<Value, String> {
+        let text = String::from_utf8_lossy(sent);
+        if column.form.is_beyond_decimals(&text) {
+            Err(format!("{text} has no decimal form"))
+        } else {
+            column.form.read(&text)
+        }
+    }
+
+    async fn tables(&mut self, types: &[TableType]) -> Result<Vec<TableName>, PgError> {
+        let letter = |kind: &TableType| match kind {
+            TableType::Table => 'r',
+            TableType::Partitioned => 'p',
+            TableType::View => 'v',
+            TableType::MaterializedView => 'm',
+            TableType::Foreign => 'f',
+        };
+        let letters: Vec<char> = types.iter().map(letter).collect();
+        let listed = catalog::relations(&mut self.connection, &letters).await?.into_iter();
+        Ok(listed.map(|table| TableName { schema: Some(table.schema), name: table.name }).collect())
+    }
+
+    async fn columns(
+        &mut self,
+        origin: &Origin,
+        numbers: Numbers,
+    ) -> Result<Vec<SourceColumn<Kind>>, PgError> {
+        if self.types.is_empty() {
+            self.types = catalog::types(&mut self.connection).await?;
+        }
+        let all = match origin {
+            Origin::Query(query) => catalog::columns_of(&mut self.connection, query).await?,
+            Origin::Table(TableName { schema, name }) => {
+                let schema = schema.as_deref().unwrap_or_default();
+                catalog::table(&mut self.connection, schema, name).await?.columns
+            }
+        };
+        let known = all.into_iter().filter_map(|column| {
+            let kind = kind_of(&self.types, column.type_id, column.modifier, numbers)?;
+            let schema = Arc::new(Schema { optional: !column.is_required, ..plain(&kind.schema) });
+            let form = kind.within(Arc::clone(&schema));
+            Some(SourceColumn {
+                role: role_of(&self.types, column.type_id, column.modifier),
+                selected: catalog::identifier(&column.name),
+                name: column.name,
+                schema,
+                form,
+            })
+        });
+        Ok(known.collect())
+    }
+
+    async fn select(&mut self, sql: &str) -> Result<(), PgError> {
+        let declare = format!("BEGIN READ ONLY; DECLARE rows NO SCROLL CURSOR FOR {sql}");
+        self.connection.query(&declare).await.map(drop)
+    }
+
+    async fn fetch(&mut self, rows_max: usize) -> Result<Vec<Row>, PgError> {
+        let rows = self.connection.query(&format!("FETCH {rows_max} FROM rows")).await?.into_iter();
+        Ok(rows
+            .map(|row| row.into_iter().map(|text| text.map(String::into_bytes)).collect())
+            .collect())
+    }
+}
+
+fn role_of(types: &PgTypes, id: u32, modifier: i32) -> ColumnRole {
+    let Some(found) = types.get(&id) else { return ColumnRole::Other };
+    // The modifier of a timestamp is its number of fractional digits.
+    let resolution_us = u32::try_from(modifier).map_or(1, |digits| 10_i64.pow(6 - digits.min(6)));
+    match found.name.as_str() {
+        _ if found.base.0 != 0 => role_of(types, found.base.0, found.base.1),
+        "timestamp" => ColumnRole::Time { kind: TimeKind::Local, resolution_us },
+        "timestamptz" => ColumnRole::Time { kind: TimeKind::Instant, resolution_us },
+        "date" => ColumnRole::Time { kind: TimeKind::Local, resolution_us: DAY_US },
+        "int2" | "int4" | "int8" | "oid" => ColumnRole::Integer,
+        "numeric" if numeric(modifier).is_none_or(|(_, scale)| scale <= 0) => ColumnRole::Integer,
+        _ => ColumnRole::Other,
+    }
+}
+
+/// Maximum number of digits that always fit in a 64-bit integer.
+const DIGITS_MAX: i32 = 18;
+
+/// Returns the name of the primitive type that a `numeric` column is mapped to, if any.
+fn number_type(modifier: i32, numbers: Numbers) -> Option<&'static str> {
+    let (precision, scale) = numeric(modifier)?;
+    let digits = precision - scale.min(0);
+    let fits = digits <= DIGITS_MAX;
+    let is_whole = match numbers {
+        Numbers::Decimals => return None,
+        Numbers::Whole => scale == 0,
+        Numbers::Fitting | Numbers::All => scale < 1,
+    };
+    match digits {
+        _ if is_whole && !fits => None,
+        // Neither the Debezium type mapping nor PostgreSQL has a one-byte integer.
+        ..=4 if is_whole => Some("int2"),
+        ..=9 if is_whole => Some("int4"),
+        _ if is_whole => Some("int8"),
+        _ if numbers == Numbers::All || (numbers == Numbers::Fitting && fits) => Some("float8"),
+        _ => None,
+    }
+}
+
+/// Returns a column's converter, using Kafka Connect's types for dates and times.
+fn kind_of(types: &PgTypes, id: u32, modifier: i32, numbers: Numbers) -> Option<Kind> {
+    let is_numeric = types.get(&id).is_some_and(|found| found.name == "numeric");
+    let is_open = is_numeric && numeric(modifier).is_none();
+    let number = is_numeric
+        .then(|| number_type(modifier, numbers))
+        .flatten()
+        .and_then(|name| types.iter().find(|(_, known)| known.name == name));
+    let (id, modifier) = number.map_or((id, modifier), |(id, _)| (*id, -1));
+    let modes = Modes {
+        // Without a declared scale, no single scale fits all rows.
+        decimal: if is_open { DecimalMode::Double } else { DecimalMode::Precise },
+        time: TimeMode::Connect,
+        binary: BinaryMode::Bytes,
+        text_intervals: true,
+        with_unknown: false,
+        maps_hstore: false,
+        money_digits: 2,
+    };
+    Kind::new(types, if id == TIMESTAMPTZ { TIMESTAMP } else { id }, modifier, modes)
+}
+
+/// Strips Debezium's semantic type from a schema.
+fn plain(schema: &Schema) -> Schema {
+    let is_own = schema.name.as_deref().is_some_and(|name| name.starts_with("io.debezium."));
+    if !is_own {
+        return schema.clone();
+    }
+    Schema { name: None, version: None, parameters: Vec::new(), ..schema.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_have_types_that_fit_them() {
+        // numeric(precision,scale)
+        let kind = |precision: i32, scale: i32, numbers| {
+            number_type((precision << 16 | (scale & 0x7ff)) + 4, numbers).unwrap_or("decimal")
+        };
+        for (precision, scale, whole, fitting, all) in [
+            (4, 0, "int2", "int2", "int2"),
+            (9, 0, "int4", "int4", "int4"),
+            (18, 0, "int8", "int8", "int8"),
+            (19, 0, "decimal", "decimal", "decimal"),
+            (10, 2, "decimal", "float8", "float8"),
+            (30, 2, "decimal", "decimal", "float8"),
+            (5, -2, "decimal", "int4", "int4"),
+        ] {
+            let found = [Numbers::Whole, Numbers::Fitting, Numbers::All]
+                .map(|mode| kind(precision, scale, mode));
+            assert_eq!(found, [whole, fitting, all], "numeric({precision},{scale})");
+            assert_eq!(kind(precision, scale, Numbers::Decimals), "decimal");
+        }
+    }
+}

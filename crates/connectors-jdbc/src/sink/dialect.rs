@@ -1,0 +1,161 @@
+//! The database-specific behavior that the sink needs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::{Schema, Value};
+
+use super::config::SinkConfig;
+use super::fields::SinkColumn;
+use crate::{DatabaseError, Dialect, Quotes, TableName};
+
+/// A database's types, statements and catalog queries.
+pub trait SinkDialect: Dialect {
+    /// Whether DDL is transactional. If not, creating or altering a table commits the rows written
+    /// so far.
+    const DEFINES_IN_TRANSACTIONS: bool;
+    /// Statement that checks deferred constraints immediately, if the database supports them.
+    const CHECK_CONSTRAINTS: Option<&'static str>;
+
+    /// Resolves a dotted name to a table.
+    fn table(full: &str) -> TableName;
+
+    /// Returns the SQL type for a new column. `all` lists every column of the table.
+    fn type_of(&self, column: &SinkColumn, all: &[SinkColumn]) -> Option<String>;
+
+    /// Returns the SQL default for a new column of type `kind`; `None` represents null.
+    fn default_of(
+        value: &Value,
+        schema: &Schema,
+        kind: &str,
+    ) -> Result<Option<String>, ConnectError>;
+
+    /// Returns the kind of time values that a column of this type stores.
+    fn times_of(kind: &str) -> ColumnTimes;
+
+    /// Converts a value to a [`Run`] parameter for a column of type `kind`; `None` represents null.
+    /// Times without an offset are in UTC, regardless of the session's time zone.
+    fn parameter(
+        value: &Value,
+        schema: &Schema,
+        kind: &str,
+    ) -> Result<Option<String>, ConnectError>;
+
+    /// Initializes a new connection.
+    fn begin_session(
+        &mut self,
+        config: &SinkConfig,
+    ) -> impl Future<Output = Result<(), Self::Error>> + Send;
+
+    /// Returns a table's columns by name, or an empty map if the table does not exist. Here and
+    /// below, `table` is the name as written in SQL.
+    fn existing(
+        &mut self,
+        table: &str,
+    ) -> impl Future<Output = Result<BTreeMap<String, Existing>, Self::Error>> + Send;
+
+    /// Returns a statement that makes a column nullable.
+    fn relaxation(
+        &mut self,
+        quotes: Quotes,
+        table: &str,
+        column: &str,
+    ) -> impl Future<Output = Result<String, Self::Error>> + Send;
+
+    /// Returns a warning if an upsert of these columns could silently miss the row with its key.
+    fn upsert_flaw(
+        &mut self,
+        table: &str,
+        columns: &[SinkColumn],
+    ) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
+
+    /// Writes the rows in order.
+    fn write(
+        &mut self,
+        quotes: Quotes,
+        run: &Run,
+    ) -> impl Future<Output = Result<(), Failure>> + Send;
+}
+
+/// The kind of time values stored in a column, or in the elements of an array column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ColumnTimes {
+    Instants,
+    /// Timestamps, dates or times without a zone.
+    Local,
+    /// The column has another type.
+    Other,
+}
+
+/// Effect of a record on its row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    Insert,
+    Upsert,
+    Update,
+    /// An upsert of only some columns of a row that usually exists. A plain upsert would also
+    /// require values for the other `NOT NULL` columns.
+    Change,
+    Delete,
+}
+
+/// Consecutive rows that are written with the same statement.
+#[derive(Debug)]
+pub struct Run {
+    pub action: Action,
+    pub table: TableName,
+    /// The columns to write, key columns first.
+    pub columns: Arc<Vec<SinkColumn>>,
+    /// Each row has one parameter per column.
+    pub rows: Vec<Vec<Option<String>>>,
+}
+
+impl Run {
+    /// Splits the columns into key and non-key columns.
+    pub fn keys_and_others(&self) -> (&[SinkColumn], &[SinkColumn]) {
+        super::fields::keys_and_others(&self.columns)
+    }
+}
+
+/// A column that exists in the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Existing {
+    /// The SQL type, in lowercase.
+    pub kind: String,
+    /// Whether an insert must supply a value.
+    pub is_required: bool,
+}
+
+/// The reason why a batch could not be written.
+#[derive(Debug)]
+pub struct Failure {
+    pub error: ConnectError,
+    /// Whether a record caused the failure, rather than the database or its tables.
+    pub is_caused_by_record: bool,
+    /// Whether a new row lacks a `NOT NULL` value because the source connector never received it.
+    pub lacks_unsent: bool,
+}
+
+impl Failure {
+    /// Wraps an error that the rows may have caused.
+    pub fn refused(error: impl DatabaseError, action: &str) -> Failure {
+        Failure { is_caused_by_record: error.is_of_row(), ..Failure::broken(error, action) }
+    }
+
+    /// Wraps an error that no record caused.
+    pub fn broken(error: impl DatabaseError, action: &str) -> Failure {
+        Failure::of_task(error.of_task(action))
+    }
+
+    /// Wraps a task error that no record caused.
+    pub fn of_task(error: ConnectError) -> Failure {
+        Failure { error, is_caused_by_record: false, lacks_unsent: false }
+    }
+}
+
+impl From<ConnectError> for Failure {
+    fn from(error: ConnectError) -> Failure {
+        Failure { is_caused_by_record: !error.is_retriable(), ..Failure::of_task(error) }
+    }
+}

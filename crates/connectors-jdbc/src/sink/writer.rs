@@ -1,0 +1,270 @@
+//! Writes batches of records, each in one transaction.
+//!
+//! With `errors.tolerance=all`, a batch that the database rejects is retried record by record.
+//! Rejected records go to the dead-letter queue, and the rest are committed.
+
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::record::ConnectRecord;
+
+use super::config::SinkConfig;
+use super::dialect::{Action, Failure, Run, SinkDialect};
+use super::fields::{self, SinkColumn, SinkColumns};
+use super::statements;
+use super::tables::Tables;
+use crate::{DatabaseError as _, TableName};
+
+/// A connection and its cached table metadata.
+pub struct Writer<D: SinkDialect> {
+    config: SinkConfig,
+    server: D::Server,
+    connection: Option<D>,
+    tables: Tables,
+    /// Whether to make the columns of unsent large values nullable, because the batch inserts a row
+    /// without them. This happens when a row's key changed and the row was gone before the source
+    /// could read the values.
+    relaxes: bool,
+}
+
+/// Strategy for writing a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum WriteStrategy {
+    Together,
+    /// Writes records individually and skips the rejected records.
+    OneByOne,
+    /// Like `OneByOne`, but also checks deferred constraints after each record. Used when a batch
+    /// violates a constraint at commit.
+    Checked,
+}
+
+impl<D: SinkDialect> Writer<D> {
+    /// Creates a writer, which connects when it writes its first batch.
+    pub fn new(config: SinkConfig, server: D::Server) -> Writer<D> {
+        Writer { config, server, connection: None, tables: Tables::default(), relaxes: false }
+    }
+
+    /// Returns the task's settings.
+    pub fn config(&self) -> &SinkConfig {
+        &self.config
+    }
+
+    /// Writes the records atomically. If errors are tolerated, returns the index and error of each
+    /// rejected record.
+    pub async fn write(
+        &mut self,
+        records: &[ConnectRecord],
+    ) -> Result<Vec<(usize, ConnectError)>, ConnectError> {
+        self.relaxes = false;
+        for strategy in [WriteStrategy::Together, WriteStrategy::OneByOne] {
+            let mut written = self.attempt(records, strategy).await;
+            if self.config.evolves && written.as_ref().is_err_and(|failure| failure.lacks_unsent) {
+                self.relaxes = true;
+                written = self.attempt(records, strategy).await;
+            }
+            match written {
+                Err(failure) if failure.is_caused_by_record && self.config.tolerates => {}
+                written => return written.map_err(|failure| failure.error),
+            }
+        }
+        self.attempt(records, WriteStrategy::Checked).await.map_err(|failure| failure.error)
+    }
+
+    async fn attempt(
+        &mut self,
+        records: &[ConnectRecord],
+        strategy: WriteStrategy,
+    ) -> Result<Vec<(usize, ConnectError)>, Failure> {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => self.connect().await.map_err(Failure::of_task)?,
+        };
+        let written = self.transaction(&mut connection, records, strategy).await;
+        if written.is_ok() {
+            self.connection = Some(connection);
+        } else {
+            connection.close().await;
+        }
+        written
+    }
+
+    async fn connect(&mut self) -> Result<D, ConnectError> {
+        // Tables created on the previous connection may have been rolled back with its transaction.
+        self.tables.forget();
+        let mut connection = D::open(&self.server).await?;
+        let begun = connection.begin_session(&self.config).await;
+        begun.map_err(|error| error.of_task("cannot set up the session"))?;
+        Ok(connection)
+    }
+
+    async fn transaction(
+        &mut self,
+        connection: &mut D,
+        records: &[ConnectRecord],
+        strategy: WriteStrategy,
+    ) -> Result<Vec<(usize, ConnectError)>, Failure> {
+        if !D::DEFINES_IN_TRANSACTIONS {
+            self.define_tables(connection, records).await?;
+        }
+        let begun = connection.run("BEGIN").await;
+        begun.map_err(|error| Failure::broken(error, "cannot begin a transaction"))?;
+        let left_out = match strategy {
+            WriteStrategy::Together => self.rows(connection, records).await.map(|()| Vec::new())?,
+            _ => self.one_by_one(connection, records, strategy).await?,
+        };
+        connection.run("COMMIT").await.map_err(|error| Failure::refused(error, "cannot commit"))?;
+        Ok(left_out)
+    }
+
+    /// Creates all tables and columns that a batch needs, before its transaction begins.
+    async fn define_tables(
+        &mut self,
+        connection: &mut D,
+        records: &[ConnectRecord],
+    ) -> Result<(), Failure> {
+        self.tables.is_frozen = false;
+        for record in records {
+            let table = D::table(&self.config.table(&record.topic));
+            if self.tables.known(&table, record).is_some()
+                || fields::check(&self.config, record).is_err()
+            {
+                continue;
+            }
+            match self.tables.prepare(connection, &self.config, &table, record).await {
+                // The record will be rejected again when it is written.
+                Err(failure) if failure.is_caused_by_record && self.config.tolerates => {}
+                Err(failure) => return Err(failure),
+                Ok(_) => {}
+            }
+        }
+        self.tables.is_frozen = true;
+        Ok(())
+    }
+
+    /// Writes records individually, skipping and returning the records that the database rejects.
+    async fn one_by_one(
+        &mut self,
+        connection: &mut D,
+        records: &[ConnectRecord],
+        strategy: WriteStrategy,
+    ) -> Result<Vec<(usize, ConnectError)>, Failure> {
+        let action = "cannot write an individual record";
+        let mut left_out = Vec::new();
+        for (index, record) in records.iter().enumerate() {
+            connection
+                .run("SAVEPOINT one")
+                .await
+                .map_err(|error| Failure::broken(error, action))?;
+            let mut written = self.rows(connection, std::slice::from_ref(record)).await;
+            if let Some(check) = D::CHECK_CONSTRAINTS
+                && written.is_ok()
+                && strategy == WriteStrategy::Checked
+            {
+                written =
+                    connection.run(check).await.map_err(|error| Failure::refused(error, action));
+            }
+            let end = match written {
+                Ok(()) => "RELEASE SAVEPOINT one",
+                Err(failure) if failure.is_caused_by_record => {
+                    left_out.push((index, failure.error));
+                    if D::DEFINES_IN_TRANSACTIONS {
+                        // The rollback also removes any table that was created for the record.
+                        self.tables.forget();
+                    }
+                    "ROLLBACK TO SAVEPOINT one"
+                }
+                Err(failure) => return Err(failure),
+            };
+            connection.run(end).await.map_err(|error| Failure::broken(error, action))?;
+        }
+        Ok(left_out)
+    }
+
+    async fn rows(&mut self, connection: &mut D, records: &[ConnectRecord]) -> Result<(), Failure> {
+        let quotes = self.config.quotes::<D>();
+        let mut waiting: Option<Run> = None;
+        for record in records {
+            fields::check(&self.config, record)?;
+            let table = D::table(&self.config.table(&record.topic));
+            let mut columns = self.tables.known(&table, record);
+            if columns.is_none() {
+                // Flush pending rows before their table is altered.
+                if let Some(run) = waiting.take() {
+                    connection.write(quotes, &run).await?;
+                }
+                columns = self.tables.prepare(connection, &self.config, &table, record).await?;
+            }
+            // A table that does not exist has no rows to delete.
+            let Some(columns) = columns else { continue };
+            let Some(next) = self.run_of(table, columns, record)? else { continue };
+            if self.relaxes && next.action == Action::Change {
+                if let Some(run) = waiting.take() {
+                    connection.write(quotes, &run).await?;
+                }
+                self.tables.relax(connection, &self.config, &next.table, &next.columns).await?;
+            }
+            match &mut waiting {
+                Some(run) if continues(run, &next) && run.rows.len() < self.config.batch_max => {
+                    run.rows.extend(next.rows);
+                }
+                _ => {
+                    if let Some(full) = waiting.replace(next) {
+                        connection.write(quotes, &full).await?;
+                    }
+                }
+            }
+        }
+        if let Some(last) = waiting {
+            connection.write(quotes, &last).await?;
+        }
+        Ok(())
+    }
+
+    /// Converts a record to a single-row run. Returns `None` for an update with no column to write.
+    fn run_of(
+        &self,
+        table: TableName,
+        all: Arc<SinkColumns>,
+        record: &ConnectRecord,
+    ) -> Result<Option<Run>, ConnectError> {
+        let config = &self.config;
+        let is_deletion = record.value.value.is_null();
+        // The source does not receive large values that an update left unchanged.
+        let is_written = |column: &&SinkColumn| {
+            let is_mark = || config.marks.is_mark(&column.schema, &fields::value(column, record));
+            column.is_key || !(is_deletion || is_mark())
+        };
+        let is_partial = !all.iter().all(|column| is_written(&column));
+        let columns = if is_partial {
+            Arc::new(all.iter().filter(is_written).cloned().collect::<SinkColumns>())
+        } else {
+            all
+        };
+        let action = if is_deletion {
+            Action::Delete
+        } else if is_partial && columns.iter().all(|column| column.is_key) {
+            return Ok(None);
+        } else {
+            let name = || config.quotes::<D>().table(&table);
+            statements::action(config.insert_mode, name, &columns, is_partial)?
+        };
+        let parameter = |column: &SinkColumn| {
+            let value = fields::value(column, record);
+            let default =
+                column.schema.default.as_ref().filter(|_| config.fills_defaults && value.is_null());
+            let value = default.unwrap_or(&value);
+            let converted = config.zone.as_ref().and_then(|zone| {
+                zone.convert(&column.name, value, &column.schema, D::times_of(&column.kind))
+            });
+            D::parameter(converted.as_ref().unwrap_or(value), &column.schema, &column.kind)
+        };
+        let row = columns.iter().map(parameter).collect::<Result<Vec<_>, _>>()?;
+        Ok(Some(Run { action, table, columns, rows: vec![row] }))
+    }
+}
+
+/// Returns true if both runs can be written with the same statement.
+fn continues(run: &Run, next: &Run) -> bool {
+    (run.action, &run.table) == (next.action, &next.table)
+        && (Arc::ptr_eq(&run.columns, &next.columns) || run.columns == next.columns)
+}

@@ -1,0 +1,242 @@
+//! Source settings, with the names and defaults of Confluent's connector.
+
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Importance, Settings, checks};
+use ottla_connectors_cdc::attempts::now_ns;
+use ottla_connectors_common::zone::Zone;
+
+use super::mode::Mode;
+use super::place::Place;
+use super::tables::{Tables, table_types};
+use crate::database::{self, Database, TIME_ZONE, Vendor};
+
+/// Returns the definitions of all settings.
+pub fn definition(vendor: Vendor) -> ConfigDef {
+    let mut keys = Vec::from(database::keys());
+    keys.extend(common_keys());
+    if vendor == Vendor::Aiven {
+        let number = |name, text| ConfigKey::new(name, ConfigType::Long, text).or_null();
+        keys.extend([
+            number(
+                "timestamp.initial.ms",
+                "Epoch timestamp in ms after which the first query of a table starts.",
+            ),
+            number(
+                "incrementing.initial",
+                "Value of the incrementing column after which the first query of a table \
+                 starts; -1 if not set.",
+            ),
+        ]);
+    }
+    ConfigDef::new(keys)
+}
+
+fn common_keys() -> Vec<ConfigKey> {
+    let key = |name, kind, text| ConfigKey::new(name, kind, text);
+    let text = |name, text| key(name, ConfigType::String, text);
+    let low = |name, kind, text| key(name, kind, text).importance(Importance::Low);
+    vec![
+        text("mode", "How new rows are found.").importance(Importance::High).check(
+            |name, value| {
+                let modes = ["bulk", "timestamp", "incrementing", "timestamp+incrementing"];
+                checks::one_of(name, value, &modes)
+            },
+        ),
+        text(
+            "incrementing.column.name",
+            "Strictly increasing column that identifies new rows; empty for the \
+             auto-incremented column.",
+        )
+        .or(""),
+        text(
+            "timestamp.column.name",
+            "Column that holds the last modification time. If several are listed, the first \
+             non-null value is used.",
+        )
+        .or(""),
+        key(
+            "timestamp.delay.interval.ms",
+            ConfigType::Long,
+            "Minimum age of a row before it is read.",
+        )
+        .or("0")
+        .check(checks::at_least_zero),
+        low(
+            "validate.non.null",
+            ConfigType::Boolean,
+            "Fail if a table has rows that would never be read because their timestamp or \
+             incrementing column is null.",
+        )
+        .or("true"),
+        key("table.whitelist", ConfigType::List, "Tables to read; empty for all.").or(""),
+        key("table.blacklist", ConfigType::List, "Tables to exclude.").or(""),
+        text(
+            "table.include.list",
+            "Tables to read, as regular expressions that match SCHEMA.TABLE.",
+        )
+        .or(""),
+        text(
+            "table.exclude.list",
+            "Tables to exclude, as regular expressions that match SCHEMA.TABLE.",
+        )
+        .or(""),
+        key("table.types", ConfigType::List, "Table types to read, such as TABLE and VIEW.")
+            .or("TABLE")
+            .check(table_types),
+        text("schema.pattern", "Schemas to read, as a LIKE pattern.").or_null(),
+        text(
+            "catalog.pattern",
+            "MySQL databases to read instead of the database in the URL, as a LIKE pattern.",
+        )
+        .or_null(),
+        text(
+            "query",
+            "Query to run instead of reading whole tables. The topic name is topic.prefix.",
+        )
+        .or(""),
+        low("query.masked", ConfigType::String, "Alias for query.").or(""),
+        text("query.suffix", "SQL to append to each query, such as a LIMIT clause.").or(""),
+        key(
+            "timestamp.initial",
+            ConfigType::Long,
+            "Epoch timestamp in ms at which the first query of a table starts; -1 for the \
+             task's start time.",
+        )
+        .or_null(),
+        text("topic.prefix", "Prefix that is prepended to the table name to form the topic name.")
+            .importance(Importance::High),
+        key("poll.interval.ms", ConfigType::Int, "Interval between polls.")
+            .or("5000")
+            .check(checks::at_least_zero),
+        low(
+            "numeric.mapping",
+            ConfigType::String,
+            "How PostgreSQL's numeric columns are mapped to Connect types.",
+        )
+        .or("none")
+        .check(|name, value| {
+            let all = ["none", "precision_only", "best_fit", "best_fit_eager_double"];
+            checks::one_of_any_case(name, value, &all)
+        }),
+        low(
+            "numeric.precision.mapping",
+            ConfigType::Boolean,
+            "Legacy setting: true is equivalent to numeric.mapping=precision_only.",
+        )
+        .or("false"),
+        low("timestamp.granularity", ConfigType::String, "How timestamps are represented.")
+            .or("connect_logical")
+            .check(|name, value| checks::one_of(name, value, &["connect_logical"])),
+        low("batch.max.rows", ConfigType::Int, "Maximum number of rows per batch.")
+            .or("1000")
+            .check(checks::at_least_one),
+    ]
+}
+
+/// `numeric.mapping`: which numeric columns are mapped to primitive types.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Numbers {
+    /// All columns remain decimals.
+    Decimals,
+    /// Integers that fit in a primitive type.
+    Whole,
+    /// Also fractional numbers whose precision and scale fit.
+    Fitting,
+    /// All columns except integers that are too large.
+    All,
+}
+
+/// The starting position for a table that has no committed offset.
+#[derive(Clone, Copy, Debug)]
+pub enum Beginning {
+    Offset(Place),
+    /// `timestamp.initial=-1`, with the time on the worker's clock.
+    TaskStart {
+        at_us: i64,
+        incrementing: Option<i64>,
+    },
+}
+
+/// Task settings.
+pub struct SourceConfig {
+    pub numbers: Numbers,
+    /// If the incrementing column's name is empty, each table's auto-incremented column is used.
+    pub mode: Mode,
+    pub validates_non_null: bool,
+    pub zone: Zone,
+    pub delay_ms: i64,
+    pub beginning: Beginning,
+    pub tables: Tables,
+    /// A custom query to run instead of reading tables.
+    pub query: Option<String>,
+    pub suffix: String,
+    pub prefix: String,
+    pub interval: Duration,
+    pub batch_rows: usize,
+}
+
+impl SourceConfig {
+    /// Reads the settings.
+    ///
+    /// # Errors
+    /// A value is invalid, or a column that the mode requires is not configured.
+    pub fn new(settings: &Settings, database: &Database) -> Result<SourceConfig, ConnectError> {
+        let number = |key: &str| settings.number(key).unwrap_or(0);
+        let numbers = match settings.string("numeric.mapping").to_ascii_lowercase().as_str() {
+            "precision_only" => Numbers::Whole,
+            "best_fit" => Numbers::Fitting,
+            "best_fit_eager_double" => Numbers::All,
+            _ if settings.flag("numeric.precision.mapping") => Numbers::Whole,
+            _ => Numbers::Decimals,
+        };
+        if numbers != Numbers::Decimals && matches!(database, Database::MySql(_)) {
+            tracing::warn!("numeric.mapping has no effect: MySQL's DECIMAL columns stay decimals");
+        }
+        let incrementing = settings.number("incrementing.initial");
+        let beginning = match settings.number("timestamp.initial") {
+            Some(..0) => Beginning::TaskStart { at_us: now_ns() / 1000, incrementing },
+            given => {
+                let ms = given.or(settings.number("timestamp.initial.ms"));
+                let timestamp_us = ms.map(|ms| ms.saturating_mul(1000));
+                Beginning::Offset(Place { timestamp_us, incrementing })
+            }
+        };
+        Ok(SourceConfig {
+            numbers,
+            mode: mode(settings)?,
+            delay_ms: number("timestamp.delay.interval.ms"),
+            beginning,
+            validates_non_null: settings.flag("validate.non.null"),
+            zone: Zone::from_setting(settings, TIME_ZONE)?,
+            tables: Tables::new(settings, database)?,
+            query: ["query.masked", "query"]
+                .iter()
+                .filter_map(|key| settings.text(key))
+                .map(|text| text.trim().trim_end_matches(';').to_owned())
+                .find(|text| !text.is_empty()),
+            suffix: settings.string("query.suffix"),
+            prefix: settings.string("topic.prefix"),
+            interval: Duration::from_millis(number("poll.interval.ms").unsigned_abs()),
+            batch_rows: number("batch.max.rows").max(1) as usize,
+        })
+    }
+}
+
+fn mode(settings: &Settings) -> Result<Mode, ConnectError> {
+    let kind = settings.string("mode");
+    let mut mode = Mode::default();
+    if kind.contains("timestamp") {
+        let names = settings.string("timestamp.column.name");
+        let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
+        mode.timestamps = names.map(str::to_owned).collect();
+        if mode.timestamps.is_empty() {
+            return Err(ConnectError::config(format!("mode={kind} needs timestamp.column.name")));
+        }
+    }
+    if kind.contains("incrementing") {
+        mode.incrementing = Some(settings.string("incrementing.column.name"));
+    }
+    Ok(mode)
+}

@@ -1,0 +1,138 @@
+//! The two source connector classes and their task, which passes a reader's batches to the worker.
+
+use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::{
+    BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
+};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::config::{self, SourceConfig};
+use super::reader::{Batch, Reader};
+use crate::database::{Database, Vendor, is_driver_key};
+use crate::mysql::MySql;
+use crate::postgres::Postgres;
+
+/// Maximum number of batches queued for the worker.
+const BATCHES_MAX: usize = 2;
+
+/// Confluent's `JdbcSourceConnector`, for PostgreSQL, MySQL and MariaDB.
+pub struct JdbcSource;
+
+/// Aiven's `JdbcSourceConnector`, for the same databases.
+pub struct AivenJdbcSource;
+
+impl Connector for JdbcSource {
+    fn class(&self) -> &'static str {
+        "io.confluent.connect.jdbc.JdbcSourceConnector"
+    }
+
+    fn task_class(&self) -> &'static str {
+        "io.confluent.connect.jdbc.source.JdbcSourceTask"
+    }
+
+    fn version(&self) -> &'static str {
+        ottla_connectors_common::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        config::definition(Vendor::Confluent)
+    }
+
+    fn has_key(&self, name: &str) -> bool {
+        is_driver_key(name)
+    }
+
+    fn task_configs(
+        &self,
+        config: &Properties,
+        _tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        Ok(vec![config.clone()])
+    }
+}
+
+impl SourceConnector for JdbcSource {
+    fn start<'a>(
+        &'a self,
+        config: &'a Properties,
+        offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
+        Box::pin(async move { start(Vendor::Confluent, config, offsets) })
+    }
+}
+
+impl Connector for AivenJdbcSource {
+    fn class(&self) -> &'static str {
+        "io.aiven.connect.jdbc.JdbcSourceConnector"
+    }
+
+    fn task_class(&self) -> &'static str {
+        "io.aiven.connect.jdbc.source.JdbcSourceTask"
+    }
+
+    fn version(&self) -> &'static str {
+        ottla_connectors_common::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        config::definition(Vendor::Aiven)
+    }
+
+    fn has_key(&self, name: &str) -> bool {
+        is_driver_key(name)
+    }
+
+    fn task_configs(
+        &self,
+        config: &Properties,
+        _tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        Ok(vec![config.clone()])
+    }
+}
+
+impl SourceConnector for AivenJdbcSource {
+    fn start<'a>(
+        &'a self,
+        config: &'a Properties,
+        offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
+        Box::pin(async move { start(Vendor::Aiven, config, offsets) })
+    }
+}
+
+fn start(
+    vendor: Vendor,
+    properties: &Properties,
+    offsets: &dyn SourceOffsets,
+) -> Result<Box<dyn SourceTask>, ConnectError> {
+    let settings = config::definition(vendor).parse(properties)?;
+    let database = Database::new(&settings, properties)?;
+    let config = SourceConfig::new(&settings, &database)?;
+    let (sender, batches) = mpsc::channel(BATCHES_MAX);
+    let reader = Reader::new(config, offsets, sender);
+    let mut background = JoinSet::new();
+    match database {
+        Database::Postgres(server) => background.spawn(reader.run::<Postgres>(server)),
+        Database::MySql(server) => background.spawn(reader.run::<MySql>(server)),
+    };
+    Ok(Box::new(JdbcTask { batches, _background: background }))
+}
+
+struct JdbcTask {
+    batches: mpsc::Receiver<Batch>,
+    /// Aborts the reader when the task is dropped.
+    _background: JoinSet<()>,
+}
+
+impl SourceTask for JdbcTask {
+    fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
+        Box::pin(async move {
+            match self.batches.recv().await {
+                Some(batch) => batch,
+                None => Err(ConnectError::connect("the database reader stopped unexpectedly")),
+            }
+        })
+    }
+}

@@ -1,0 +1,150 @@
+//! The database-specific behavior that the source needs.
+
+use std::sync::Arc;
+
+use ottla_connect_api::data::{Schema, Value};
+
+use super::config::Numbers;
+use super::tables::TableType;
+use crate::{Dialect, Quotes, TableName};
+
+/// A row's values as sent by the server; `None` represents null.
+pub type Row = Vec<Option<Vec<u8>>>;
+
+/// A database's catalog queries and types. Local times are sent and received as strings such as
+/// `2024-02-29 12:34:56.789`.
+pub trait SourceDialect: Dialect {
+    /// The format in which the server sends a column's values.
+    type Form: Send + Sync;
+
+    /// Returns the expression for a row's time: the first of these columns that is not null.
+    fn row_time(columns: &[(&str, TimeKind)]) -> RowTime;
+
+    /// Formats a local time as SQL, for comparison with a [`RowTime`]. The time of day is kept even
+    /// in a comparison with a date.
+    fn local_time(us: i64) -> String;
+
+    /// Formats an instant as SQL, for comparison with a [`RowTime`].
+    fn instant(us: i64) -> String;
+
+    /// Reads the value of a [`RowTime`] that is an instant.
+    fn instant_us(text: &str) -> Option<i64>;
+
+    /// Returns an indexable condition that all rows since an instant satisfy, if comparing the
+    /// row's time directly cannot use an index.
+    fn index_condition(time: &RowTime, since_us: i64) -> Option<String>;
+
+    /// Queries the server's current time.
+    fn clock(&mut self) -> impl Future<Output = Result<Clock, Self::Error>> + Send;
+
+    /// Returns the name of the first auto-incremented column.
+    fn auto_increment_column(
+        &mut self,
+        origin: &Origin,
+    ) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
+
+    /// Parses a value, or returns the reason why it is invalid.
+    fn value(column: &SourceColumn<Self::Form>, sent: &[u8]) -> Result<Value, String>;
+
+    /// Lists the non-system tables of these types, qualified by schema and sorted by name.
+    fn tables(
+        &mut self,
+        types: &[TableType],
+    ) -> impl Future<Output = Result<Vec<TableName>, Self::Error>> + Send;
+
+    /// Returns the columns whose types can be represented in records.
+    fn columns(
+        &mut self,
+        origin: &Origin,
+        numbers: Numbers,
+    ) -> impl Future<Output = Result<Vec<SourceColumn<Self::Form>>, Self::Error>> + Send;
+
+    /// Starts a query in a transaction, which the caller ends with `COMMIT`.
+    fn select(&mut self, sql: &str) -> impl Future<Output = Result<(), Self::Error>> + Send;
+
+    /// Fetches the next rows of the query. The result is empty when no rows remain.
+    fn fetch(
+        &mut self,
+        rows_max: usize,
+    ) -> impl Future<Output = Result<Vec<Row>, Self::Error>> + Send;
+}
+
+/// The table or query that rows come from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Origin {
+    Table(TableName),
+    /// The connector's query.
+    Query(String),
+}
+
+impl Origin {
+    /// Returns the table expression for the `FROM` clause.
+    pub fn sql(&self, quotes: Quotes) -> String {
+        match self {
+            Origin::Table(table) => quotes.table(table),
+            Origin::Query(query) => format!("({query}) AS {}", quotes.name("rows")),
+        }
+    }
+}
+
+/// A column that is read.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SourceColumn<Form> {
+    pub name: String,
+    /// The expression that selects the column.
+    pub selected: String,
+    pub schema: Arc<Schema>,
+    pub form: Form,
+    pub role: ColumnRole,
+}
+
+/// How a column can be used to detect new rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ColumnRole {
+    /// A timestamp or date, which stores multiples of `resolution_us`.
+    Time {
+        kind: TimeKind,
+        resolution_us: i64,
+    },
+    Integer,
+    Other,
+}
+
+/// The meaning of a stored time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimeKind {
+    /// A clock reading without a zone: MySQL's `DATETIME`, PostgreSQL's `timestamp`, and dates.
+    Local,
+    /// A point in time: MySQL's `TIMESTAMP` and PostgreSQL's `timestamptz`.
+    Instant,
+}
+
+/// The SQL expressions for a row's time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowTime {
+    /// The expression that is selected and compared.
+    pub value: String,
+    /// An expression that sorts in the same order.
+    pub order: String,
+    pub kind: TimeKind,
+}
+
+impl RowTime {
+    /// Uses the first of these expressions that is not null.
+    pub fn first_of(expressions: impl Iterator<Item = String>, kind: TimeKind) -> RowTime {
+        let expressions: Vec<String> = expressions.collect();
+        let value = match expressions.as_slice() {
+            [single] => single.clone(),
+            several => format!("COALESCE({})", several.join(", ")),
+        };
+        RowTime { order: value.clone(), value, kind }
+    }
+}
+
+/// The server's current time, in microseconds since 1970.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Clock {
+    pub instant_us: i64,
+    /// The same time in the session's zone.
+    pub local_us: i64,
+}

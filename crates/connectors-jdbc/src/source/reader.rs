@@ -1,0 +1,264 @@
+//! Polls the database for new rows and converts them to records.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, SourceOffsets, SourceRecord};
+use ottla_connectors_cdc::attempts::now_ns;
+use ottla_connectors_common::time::SECOND_US;
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+
+use super::config::{Beginning, SourceConfig};
+use super::dialect::{Clock, Origin, SourceDialect};
+use super::place::Place;
+use super::rows::{QUERY, Rows, name_of};
+use crate::{DatabaseError as _, Quotes};
+
+/// Backoff after a failed poll.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// A batch of records, or the error that fails the task.
+pub type Batch = Result<Vec<SourceRecord>, ConnectError>;
+
+/// Polls all tables of a connector.
+pub struct Reader {
+    config: SourceConfig,
+    /// The committed offsets when the task started, by schema and name of the table.
+    offsets: BTreeMap<String, Place>,
+    /// The position of each table that has been read since then.
+    positions: BTreeMap<String, Place>,
+    has_warned_of_zone: bool,
+    out: mpsc::Sender<Batch>,
+}
+
+impl Reader {
+    /// Creates a reader that resumes after the committed offsets.
+    pub fn new(
+        config: SourceConfig,
+        offsets: &dyn SourceOffsets,
+        out: mpsc::Sender<Batch>,
+    ) -> Reader {
+        let known = offsets.all().into_iter().filter_map(|(partition, offset)| {
+            let name = partition.get("table").or_else(|| partition.get(QUERY))?;
+            Some((name.as_str()?.to_owned(), Place::from_json(&offset)))
+        });
+        Reader {
+            config,
+            offsets: known.collect(),
+            positions: BTreeMap::new(),
+            has_warned_of_zone: false,
+            out,
+        }
+    }
+
+    /// Polls until a non-retriable error occurs.
+    pub async fn run<D: SourceDialect>(mut self, server: D::Server) {
+        loop {
+            let pause = match self.read::<D>(&server).await {
+                Ok(()) => self.config.interval,
+                Err(error) if error.is_retriable() => {
+                    tracing::warn!("{error}, will retry");
+                    RETRY_PAUSE
+                }
+                Err(error) => {
+                    // The task may already have stopped.
+                    let _ = self.out.send(Err(error)).await;
+                    return;
+                }
+            };
+            sleep(pause).await;
+        }
+    }
+
+    /// Reads the new rows from every table.
+    async fn read<D: SourceDialect>(&mut self, server: &D::Server) -> Result<(), ConnectError> {
+        let mut connection = D::open(server).await?;
+        let origins: Vec<Origin> = match &self.config.query {
+            Some(query) => vec![Origin::Query(query.clone())],
+            None => {
+                let all = connection
+                    .tables(&self.config.tables.types)
+                    .await
+                    .map_err(|error| error.of_task("cannot read the list of tables"))?;
+                let wanted = all.into_iter().filter(|table| self.config.tables.has(table));
+                wanted.map(Origin::Table).collect()
+            }
+        };
+        for origin in origins {
+            let rows = self.describe(&mut connection, origin).await?;
+            if self.config.validates_non_null && matches!(rows.origin, Origin::Table(_)) {
+                check_nulls(&mut connection, &rows).await?;
+            }
+            self.read_rows(&mut connection, &rows).await?;
+        }
+        connection.close().await;
+        Ok(())
+    }
+
+    async fn describe<D: SourceDialect>(
+        &mut self,
+        connection: &mut D,
+        origin: Origin,
+    ) -> Result<Rows<D::Form>, ConnectError> {
+        let failed = |error: D::Error| match &origin {
+            Origin::Query(_) => error.of_task("cannot run the query"),
+            Origin::Table(table) => {
+                error.of_task(&format!("cannot read table {}", table.full_name()))
+            }
+        };
+        let columns = connection.columns(&origin, self.config.numbers).await.map_err(failed)?;
+        let mut mode = self.config.mode.clone();
+        if mode.incrementing.as_ref().is_some_and(String::is_empty) {
+            mode.incrementing = connection.auto_increment_column(&origin).await.map_err(failed)?;
+            if mode.incrementing.is_none() {
+                return Err(ConnectError::connect(format!(
+                    "{} has no auto-incremented column; hint: set incrementing.column.name",
+                    name_of(&origin)
+                )));
+            }
+        }
+        Rows::new::<D>(&self.config, &mode, origin, columns)
+    }
+
+    /// Returns the position at which the next query of a table starts.
+    fn position<Form>(&self, rows: &Rows<Form>, clock: Clock) -> Place {
+        let zone = &self.config.zone;
+        if let Some(position) = self.positions.get(&rows.name) {
+            return *position;
+        }
+        match (self.offsets.get(&rows.name), &self.config.beginning) {
+            (Some(offset), _) | (None, Beginning::Offset(offset)) => {
+                rows.mode.position_of(*offset, zone)
+            }
+            (None, &Beginning::TaskStart { at_us, incrementing }) => {
+                let age_us = now_ns() / 1000 - at_us;
+                let timestamp_us = Some(rows.mode.earliest_time_us(clock, zone, age_us));
+                Place { timestamp_us, incrementing }
+            }
+        }
+    }
+
+    /// Warns once if local times are assumed to follow the server's clock, but are published as if they were in UTC.
+    fn warn_of_zone(&mut self, table: &str, clock: Clock) {
+        let offset_minutes = (clock.local_us - clock.instant_us) / (60 * SECOND_US);
+        if offset_minutes != 0 && self.config.zone.is_utc() && !self.has_warned_of_zone {
+            self.has_warned_of_zone = true;
+            tracing::warn!(
+                table,
+                offset_minutes,
+                "the database session is not in UTC, but db.timezone is, and the timestamp column has no time zone; \
+                 hint: set db.timezone to the zone of the column, or if that is UTC, set the session's zone to UTC in connection.url"
+            );
+        }
+    }
+
+    async fn read_rows<D: SourceDialect>(
+        &mut self,
+        connection: &mut D,
+        rows: &Rows<D::Form>,
+    ) -> Result<(), ConnectError> {
+        let unread = |error: D::Error| error.of_task(&format!("cannot read {}", rows.name));
+        let zone = self.config.zone.clone();
+        let source_record = |record, position: Place| SourceRecord {
+            record,
+            partition: rows.partition.clone(),
+            offset: rows.mode.offset_of(position, &zone).to_json(),
+        };
+        let clock = connection.clock().await.map_err(unread)?;
+        if rows.mode.is_local() {
+            self.warn_of_zone(&rows.name, clock);
+        }
+        let mut complete = self.position(rows, clock);
+        let delay_us = self.config.delay_ms.saturating_mul(1000);
+        let limit_us = rows.mode.earliest_time_us(clock, &zone, delay_us);
+        let suffix = &self.config.suffix;
+        let sql = if rows.mode.is_split_by(suffix) {
+            // The next query begins after the last row's time, so this one must return all rows with that time.
+            // The suffix therefore only chooses the time at which this query ends.
+            let positions = rows.select_positions::<D>(complete, limit_us, suffix);
+            let last_us =
+                last_time_us(connection, rows, &positions, self.config.batch_rows).await?;
+            let Some(last_us) = last_us else {
+                self.positions.insert(rows.name.clone(), complete);
+                return Ok(());
+            };
+            rows.select::<D>(complete, rows.mode.limit_after_us(last_us).min(limit_us), "")
+        } else {
+            rows.select::<D>(complete, limit_us, suffix)
+        };
+        connection.select(&sql).await.map_err(unread)?;
+        // A row's time can be used as an offset only if no other row with that time follows, so
+        // each record is held until the next row is read.
+        let mut waiting: Option<(ConnectRecord, Place)> = None;
+        loop {
+            let fetched = connection.fetch(self.config.batch_rows).await.map_err(unread)?;
+            let is_end = fetched.is_empty();
+            let mut batch = Vec::with_capacity(fetched.len() + 1);
+            for row in fetched {
+                let next = rows.position::<D>(&row)?;
+                if let Some((record, place)) = waiting.replace((rows.record::<D>(&row)?, next)) {
+                    if rows.mode.is_unique() || next.timestamp_us > place.timestamp_us {
+                        complete = place;
+                    }
+                    batch.push(source_record(record, complete));
+                }
+            }
+            if is_end && let Some((record, last)) = waiting.take() {
+                complete = last;
+                batch.push(source_record(record, last));
+            }
+            if !batch.is_empty() && self.out.send(Ok(batch)).await.is_err() {
+                return std::future::pending().await;
+            }
+            // If the connection is lost from here on, reading resumes after these rows.
+            self.positions.insert(rows.name.clone(), complete);
+            if is_end {
+                return connection.run("COMMIT").await.map_err(unread);
+            }
+        }
+    }
+}
+
+/// Runs a query for positions, and returns the time of its last row, or `None` if it has no rows.
+async fn last_time_us<D: SourceDialect>(
+    connection: &mut D,
+    rows: &Rows<D::Form>,
+    sql: &str,
+    batch_rows: usize,
+) -> Result<Option<i64>, ConnectError> {
+    let unread = |error: D::Error| error.of_task(&format!("cannot read {}", rows.name));
+    connection.select(sql).await.map_err(unread)?;
+    let mut last_us = None;
+    loop {
+        let fetched = connection.fetch(batch_rows).await.map_err(unread)?;
+        let Some(row) = fetched.last() else { break };
+        last_us = rows.position::<D>(row)?.timestamp_us;
+    }
+    connection.run("COMMIT").await.map_err(unread)?;
+    Ok(last_us)
+}
+
+/// Fails if a table has rows that polling would miss because their timestamp or incrementing column
+/// is null.
+async fn check_nulls<D: SourceDialect>(
+    connection: &mut D,
+    rows: &Rows<D::Form>,
+) -> Result<(), ConnectError> {
+    let unread = |error: D::Error| error.of_task(&format!("cannot read {}", rows.name));
+    let table = rows.origin.sql(Quotes(Some(D::QUOTE)));
+    for condition in rows.mode.null_conditions() {
+        let sql = format!("SELECT 1 FROM {table} WHERE {condition} LIMIT 1");
+        connection.select(&sql).await.map_err(unread)?;
+        if !connection.fetch(1).await.map_err(unread)?.is_empty() {
+            return Err(ConnectError::connect(format!(
+                "Cannot make incremental queries on {}: its rows where {condition} would not be read; \
+                 hint: make the column NOT NULL, or set validate.non.null=false to skip these rows",
+                rows.name
+            )));
+        }
+        connection.run("COMMIT").await.map_err(unread)?;
+    }
+    Ok(())
+}

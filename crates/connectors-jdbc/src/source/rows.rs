@@ -1,0 +1,168 @@
+//! Builds the query for one table and converts its rows to records. Pure.
+
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::{Field, Schema, SchemaAndValue, Struct, Value, logical};
+use ottla_connect_api::json::Json;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connectors_cdc::naming::topic_name;
+use ottla_connectors_common::zone::Zone;
+
+use super::config::SourceConfig;
+use super::dialect::{ColumnRole, Origin, Row, SourceColumn, SourceDialect, TimeKind};
+use super::mode::{Mode, ModeColumns};
+use super::place::Place;
+use crate::Quotes;
+use crate::times::{convert_ms, shift_time_of_day};
+
+/// Name of the connector's query in offsets.
+pub const QUERY: &str = "query";
+
+/// The rows of a table, or of the connector's query.
+pub struct Rows<Form> {
+    pub origin: Origin,
+    pub mode: ModeColumns,
+    pub partition: Json,
+    /// Name in messages and offsets.
+    pub name: String,
+    columns: Vec<SourceColumn<Form>>,
+    /// `db.timezone`, unless it is UTC.
+    zone: Option<Zone>,
+    schema: Arc<Schema>,
+    topic: String,
+}
+
+impl<Form> Rows<Form> {
+    /// Describes rows with these columns.
+    ///
+    /// # Errors
+    /// Two columns have the same name, or the columns do not fit the mode.
+    pub fn new<D: SourceDialect<Form = Form>>(
+        config: &SourceConfig,
+        mode: &Mode,
+        origin: Origin,
+        columns: Vec<SourceColumn<Form>>,
+    ) -> Result<Rows<Form>, ConnectError> {
+        let name = name_of(&origin);
+        let (title, partition) = match &origin {
+            Origin::Query(_) => (None, Json::object([(QUERY, QUERY.into())])),
+            Origin::Table(table) => {
+                let members = [("protocol", "1".into()), ("table", Json::from(name.as_str()))];
+                (Some(table.name.clone()), Json::object(members))
+            }
+        };
+        for (index, column) in columns.iter().enumerate() {
+            if columns[..index].iter().any(|other| other.name == column.name) {
+                return Err(ConnectError::connect(format!(
+                    "{name} has two columns named {}: give one another name with AS",
+                    column.name
+                )));
+            }
+        }
+        let mode = ModeColumns::new::<D>(mode, &name, &columns)?;
+        let topic = format!("{}{}", config.prefix, title.as_deref().unwrap_or_default());
+        let topic = topic_name(&[&topic], "");
+        let fields =
+            columns.iter().map(|column| Field::new(&*column.name, Arc::clone(&column.schema)));
+        let schema = Arc::new(Schema { name: title, ..Schema::structure(fields.collect()) });
+        let zone = Some(config.zone.clone()).filter(|zone| !zone.is_utc());
+        Ok(Rows { origin, mode, partition, name, columns, zone, schema, topic })
+    }
+
+    /// Builds the query for the rows after `position` and before `limit_us`.
+    pub fn select<D: SourceDialect>(&self, position: Place, limit_us: i64, suffix: &str) -> String {
+        let selected: Vec<&str> = self
+            .columns
+            .iter()
+            .map(|column| column.selected.as_str())
+            .chain(self.mode.selected())
+            .collect();
+        self.query::<D>(&selected, position, limit_us, suffix)
+    }
+
+    /// Builds the same query as [`select`](Self::select), but selects only the row positions.
+    pub fn select_positions<D: SourceDialect>(
+        &self,
+        position: Place,
+        limit_us: i64,
+        suffix: &str,
+    ) -> String {
+        let selected: Vec<&str> = self.mode.selected().collect();
+        self.query::<D>(&selected, position, limit_us, suffix)
+    }
+
+    fn query<D: SourceDialect>(
+        &self,
+        selected: &[&str],
+        position: Place,
+        limit_us: i64,
+        suffix: &str,
+    ) -> String {
+        format!(
+            "SELECT {} FROM {}{} {suffix}",
+            selected.join(", "),
+            self.origin.sql(Quotes(Some(D::QUOTE))),
+            self.mode.condition::<D>(position, limit_us),
+        )
+    }
+
+    /// Reads the position of a row.
+    ///
+    /// # Errors
+    /// A column of the mode has a value that cannot be an offset.
+    pub fn position<D: SourceDialect>(&self, row: &Row) -> Result<Place, ConnectError> {
+        self.mode.position::<D>(row).map_err(|reason| {
+            ConnectError::data(format!("a row of {} has no offset: {reason}", self.name))
+        })
+    }
+
+    /// Converts a row to a record.
+    ///
+    /// # Errors
+    /// A value does not fit the schema of its column.
+    pub fn record<D: SourceDialect<Form = Form>>(
+        &self,
+        row: &Row,
+    ) -> Result<ConnectRecord, ConnectError> {
+        let mut values = Vec::with_capacity(self.columns.len());
+        for (column, sent) in self.columns.iter().zip(row) {
+            let value = sent
+                .as_ref()
+                .map_or(Ok(Value::Null), |sent| D::value(column, sent))
+                .map_err(|reason| {
+                    ConnectError::data(format!("column {}.{}: {reason}", self.name, column.name))
+                })?;
+            values.push(match (&self.zone, column.role) {
+                (None, _) | (_, ColumnRole::Time { kind: TimeKind::Instant, .. }) => value,
+                (Some(zone), _) => in_utc(value, &column.schema, zone),
+            });
+        }
+        let value = Value::Struct(Struct { schema: Arc::clone(&self.schema), values });
+        Ok(ConnectRecord::new(&self.topic, SchemaAndValue::new(Arc::clone(&self.schema), value)))
+    }
+}
+
+/// Returns the name of a table or query, as used in messages and offsets.
+pub fn name_of(origin: &Origin) -> String {
+    match origin {
+        Origin::Query(_) => QUERY.to_owned(),
+        Origin::Table(table) => table.full_name(),
+    }
+}
+
+/// Converts local timestamps and times to UTC. A date stays the same day.
+fn in_utc(value: Value, schema: &Schema, zone: &Zone) -> Value {
+    match (value, &schema.element) {
+        (Value::Date(ms), _) if schema.is(logical::TIMESTAMP) => {
+            Value::Date(convert_ms(ms, |us| zone.instant_us(us)))
+        }
+        (Value::Date(ms), _) if schema.is(logical::TIME) => {
+            Value::Date(shift_time_of_day(ms, -zone.offset_us(0)))
+        }
+        (Value::Array(items), Some(element)) => {
+            Value::Array(items.into_iter().map(|item| in_utc(item, element, zone)).collect())
+        }
+        (value, _) => value,
+    }
+}

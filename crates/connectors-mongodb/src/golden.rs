@@ -1,0 +1,145 @@
+//! Compares records and writes with the Java connector's recorded output, and tests the deliberate
+//! differences.
+
+use ottla_connect_api::config::Properties;
+use ottla_connect_api::convert::{Converter as _, JsonConverter};
+use ottla_connect_api::data::{SchemaAndValue, Value};
+use ottla_connect_api::json::Json;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{Connector, unread};
+
+use crate::bson::{Document, Style};
+use crate::client::Uri;
+use crate::sink::config::SinkConfig;
+use crate::sink::writes::writes;
+use crate::source::config::partition;
+use crate::source::keys::definition;
+use crate::source::records::Records;
+use crate::{MongoSink, MongoSource};
+
+const GOLDEN: &str = include_str!("../fixtures/golden.txt");
+
+fn properties(text: &str) -> Properties {
+    let text = format!("connection.uri=mongodb://ann:xyzzy@b:1,A/?w=1 ; database=d ; {text}");
+    let text = text.replace('~', "com.mongodb.kafka.connect.");
+    let pairs = text.split(" ; ").filter_map(|pair| pair.split_once('='));
+    pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+fn source(settings: &str, events: &[Document]) -> Vec<String> {
+    let properties = properties(settings);
+    let settings = definition().parse(&properties).expect("valid");
+    let partition =
+        partition(&Uri::parse(&properties["connection.uri"]).expect("valid"), &settings);
+    let partition = partition.get("ns").and_then(Json::as_str).expect("a name");
+    let shown = |data: &SchemaAndValue| match &data.value {
+        Value::Null | Value::String(_) => data.value.to_string(),
+        _ => {
+            let bytes = JsonConverter::with_schemas().to_bytes("t", data);
+            String::from_utf8_lossy(&bytes.expect("valid").expect("not null")).into_owned()
+        }
+    };
+    let records = Records::new(&properties, &settings).expect("valid");
+    let records = events.iter().filter_map(|event| records.of(event).expect("fits"));
+    let line = |ConnectRecord { topic, key, value, .. }| {
+        format!("{partition} | {topic} | {} | {}", shown(&key), shown(&value))
+    };
+    records.map(line).collect()
+}
+
+fn sink(settings: &str, key: &str, value: &str) -> String {
+    let data = |text: &str| match text.strip_prefix("text ") {
+        Some(text) => SchemaAndValue::string(text),
+        None => {
+            let converter = if text.starts_with(r#"{"schema""#) {
+                JsonConverter::with_schemas()
+            } else {
+                JsonConverter::without_schemas(false)
+            };
+            converter.read(&Json::parse(text.as_bytes()).expect(text)).expect(text)
+        }
+    };
+    let key = data(key);
+    let partition = Some(3);
+    let offset = Some(7);
+    let record = ConnectRecord { key, partition, offset, ..ConnectRecord::new("t", data(value)) };
+    let config = SinkConfig::new(&properties(settings)).expect(settings);
+    let Ok(((database, collection), writes)) = writes(config.of("t"), &record, 0) else {
+        return "refused".to_owned();
+    };
+    let writes: Vec<_> = writes.iter().map(|write| write.element.to_json(Style::Legacy)).collect();
+    format!("{database}.{collection} | {}", writes.join(" "))
+}
+
+#[test]
+fn records_and_writes_match_the_java_connector() {
+    let mut lines = GOLDEN.lines().peekable();
+    let mut events = Vec::new();
+    let mut mismatches = Vec::new();
+    while let Some(line) = lines.next() {
+        let answers = match line.split(" | ").collect::<Vec<_>>()[..] {
+            ["source", settings] => source(settings, &events),
+            ["sink", settings, key, value] => vec![sink(settings, key, value)],
+            ["event", json] => {
+                let bytes = Document::parse(json).expect(json).encode().expect("no zero bytes");
+                events.push(Document::decode(&bytes).expect("its own bytes"));
+                continue;
+            }
+            _ => {
+                events.clear();
+                continue;
+            }
+        };
+        let recorded: Vec<&str> =
+            std::iter::from_fn(|| lines.next_if(|line| line.starts_with("= ")))
+                .map(|line| &line[2..])
+                .collect();
+        if answers != recorded {
+            mismatches.push(format!("{line}\n{}\n{}", recorded.join("\n"), answers.join("\n")));
+        }
+    }
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n\n"));
+}
+
+#[test]
+fn ids_that_would_find_other_documents_are_refused() {
+    let settings = "document.id.strategy=~sink.processor.id.strategy.ProvidedInKeyStrategy ; delete.on.null.values=true";
+    for key in ["text {_id: {$ne: null}}", "text {_id: /./}"] {
+        assert_eq!(sink(settings, key, "null"), "refused", "{key}");
+    }
+    let by_business_key =
+        "writemodel.strategy=~sink.writemodel.strategy.DeleteOneBusinessKeyStrategy";
+    assert_eq!(sink(by_business_key, "null", "text {_id: {}}"), "refused");
+    assert_eq!(sink("", "null", "text {$set: {a: 1}, _id: 1}"), "refused");
+}
+
+#[test]
+fn unavailable_fields_are_preserved_and_arrays_are_truncated() {
+    let marked = sink("", "null", r#"{"_id":"a","large":"__debezium_unavailable_value"}"#);
+    assert_eq!(marked, r#"d.t | {"q": {"_id": "a"}, "u": {"$set": {"_id": "a"}}, "upsert": true}"#);
+    let handler = "change.data.capture.handler=~sink.cdc.mongodb.ChangeStreamHandler";
+    let event = "text {operationType: 'update', documentKey: {_id: 1}, fullDocument: null, updateDescription: {updatedFields: {}, truncatedArrays: [{field: 'a', newSize: 1}]}}";
+    assert!(sink(handler, "null", event).contains(r#"{"$push": {"a": {"$each": [], "$slice""#));
+}
+
+#[test]
+fn unsupported_settings_are_rejected_with_a_reason() {
+    let cases: [(&dyn Connector, &str, &str); 10] = [
+        (&MongoSink, "csfle.enabled=true", "not encrypted"),
+        (&MongoSink, "topic.override.a.b.timeseries.timefield=at", "beforehand"),
+        (&MongoSink, "value.projection.type=blocklist ; value.projection.list=a", "no projector"),
+        (&MongoSink, "post.processor.chain=~sink.processor.KafkaMetaAdder", "DocumentIdAdder"),
+        (&MongoSink, "delete.on.null.values=true", "reads the key"),
+        (&MongoSink, "connection.ssl.truststore=/a.jks", "clear text"),
+        (&MongoSource, "database= ; collection=c", "needs a database"),
+        (&MongoSource, "pipeline={}", "array"),
+        (&MongoSource, "topic.namespace.map={'/.*': '{table}'}", "Variables"),
+        (&MongoSource, r#"output.format.key=schema ; output.schema.key=["int","long"]"#, "union"),
+    ];
+    for (connector, settings, reason) in cases {
+        let properties = properties(settings);
+        assert_eq!(unread::unread(connector, &properties), [""; 0]);
+        let message = connector.task_configs(&properties, 1).expect_err(settings).message;
+        assert!(message.contains(reason) && !message.contains("xyzzy"), "{message}");
+    }
+}

@@ -1,0 +1,138 @@
+//! Pure. Per-topic settings: the connector's settings with any `topic.override.TOPIC.` overrides
+//! applied.
+
+use std::collections::BTreeMap;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{ConfigDef, Properties, Settings};
+use ottla_connectors_common::keys::{given, is};
+use ottla_connectors_common::marks::{Marks, PLACEHOLDER};
+
+use super::keys::{DELETIONS, HANDLERS, MAPPERS, MODELS, topic_keys};
+use super::processors::{Chain, IdStrategy, Side};
+use super::writes::Model;
+use crate::keys::wrong;
+
+/// Settings of all topics.
+pub struct SinkConfig {
+    usual: TopicConfig,
+    overridden: BTreeMap<String, TopicConfig>,
+}
+
+/// Settings of one topic.
+pub struct TopicConfig {
+    pub database: Name,
+    pub collection: Name,
+    /// Whether a record must contain the fields that name the database and collection.
+    pub needs_names: bool,
+    pub chain: Chain,
+    pub model: Model,
+    /// The write model for tombstones; `None` rejects them.
+    pub deletion: Option<Model>,
+    /// Whether values are change stream events.
+    pub has_events: bool,
+    pub marks: Marks,
+    pub writes_max: usize,
+    /// `mongo.errors.tolerance`, if it is given.
+    pub tolerates_errors: Option<bool>,
+}
+
+/// Name of a database or collection.
+pub struct Name {
+    /// The path of the record field that holds the name.
+    pub field: Option<(Side, String)>,
+    /// The default name; `None` uses the topic name.
+    pub usual: Option<String>,
+}
+
+/// Splits `topic.override.TOPIC.KEY` into topic and setting. Topic names can contain dots too, so
+/// the longest known setting wins.
+pub fn overriding(name: &str) -> Option<(&str, &str)> {
+    let rest = name.strip_prefix("topic.override.")?;
+    let keys = topic_keys();
+    let mut splits = rest.match_indices('.').map(|(at, _)| (&rest[..at], &rest[at + 1..]));
+    splits.find(|(_, key)| keys.iter().any(|known| known.name == *key))
+}
+
+impl SinkConfig {
+    /// Parses the settings.
+    ///
+    /// # Errors
+    /// Fails if a setting is invalid or conflicts with another setting.
+    pub fn new(properties: &Properties) -> Result<SinkConfig, ConnectError> {
+        let mut topics = BTreeMap::new();
+        for (name, value) in properties {
+            if let Some((topic, key)) = overriding(name) {
+                let own = topics.entry(topic.to_owned()).or_insert_with(|| properties.clone());
+                own.insert(key.to_owned(), value.clone());
+            }
+        }
+        let overridden = topics
+            .into_iter()
+            .map(|(topic, own)| Ok((topic, TopicConfig::new(&own)?)))
+            .collect::<Result<_, ConnectError>>()?;
+        Ok(SinkConfig { usual: TopicConfig::new(properties)?, overridden })
+    }
+
+    pub fn of(&self, topic: &str) -> &TopicConfig {
+        self.overridden.get(topic).unwrap_or(&self.usual)
+    }
+}
+
+impl TopicConfig {
+    fn new(properties: &Properties) -> Result<TopicConfig, ConnectError> {
+        let settings = &ConfigDef::new(topic_keys()).parse(properties)?;
+        let chain = Chain::new(settings)?;
+        let has_events = HANDLERS.chosen(settings, "change.data.capture.handler").is_some();
+        if has_events && chain.changes_fields() {
+            let reason = "post.processor.chain does not apply to events: use the source's pipeline";
+            return Err(wrong(settings, "change.data.capture.handler", reason));
+        }
+        let tolerance = given(settings, "mongo.errors.tolerance");
+        Ok(TopicConfig {
+            database: Name::new(settings, "database")?,
+            collection: Name::new(settings, "collection")?,
+            needs_names: settings.flag("namespace.mapper.error.if.invalid"),
+            model: MODELS.chosen(settings, "writemodel.strategy").unwrap_or(Model::Replace),
+            deletion: deletion(settings, chain.strategy)?,
+            chain,
+            has_events,
+            marks: Marks::new(PLACEHOLDER),
+            writes_max: match settings.number("max.batch.size") {
+                Some(writes @ 1..) => writes as usize,
+                _ => usize::MAX,
+            },
+            tolerates_errors: tolerance.map(|_| !is(settings, "mongo.errors.tolerance", "none")),
+        })
+    }
+}
+
+impl Name {
+    fn new(settings: &Settings, part: &str) -> Result<Name, ConnectError> {
+        let is_mapped = MAPPERS.chosen(settings, "namespace.mapper") == Some(true);
+        let key = |side: Side| format!("namespace.mapper.{}.{part}.field", side.name());
+        let field = |side| Some((side, given(settings, &key(side))?.to_owned()));
+        let mut fields =
+            [Side::Key, Side::Value].into_iter().filter_map(field).filter(|_| is_mapped);
+        match (fields.next(), fields.next()) {
+            (field, None) => Ok(Name { field, usual: given(settings, part).map(str::to_owned) }),
+            _ => Err(wrong(settings, &key(Side::Key), &format!("{} is set too", key(Side::Value)))),
+        }
+    }
+}
+
+fn deletion(settings: &Settings, strategy: IdStrategy) -> Result<Option<Model>, ConnectError> {
+    use IdStrategy::{FullKey, Partial, Provided, ProvidedUuid};
+    if !settings.flag("delete.on.null.values") {
+        return Ok(None);
+    }
+    match (DELETIONS.chosen(settings, "delete.writemodel.strategy") == Some(true), strategy) {
+        (true, Partial(Side::Key)) => Ok(Some(Model::DeleteByBusinessKey)),
+        (false, FullKey | Partial(Side::Key) | Provided(Side::Key) | ProvidedUuid(Side::Key)) => {
+            Ok(Some(Model::Delete))
+        }
+        _ => Err(ConnectError::config(
+            "delete.on.null.values needs a document.id.strategy that reads the key, and PartialKeyStrategy for a business key",
+        )),
+    }
+}

@@ -1,0 +1,83 @@
+//! Pure. Converts record keys and values to documents.
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::java_text::hash_map_order;
+use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical};
+use ottla_connectors_common::marks::{Marks, PLACEHOLDER};
+
+use crate::bson::{Bson, Decimal128, Document};
+
+/// Converts a struct, map, JSON string or BSON bytes to a document. Returns `None` for null.
+///
+/// # Errors
+/// Fails for any other data.
+pub fn document(data: &SchemaAndValue) -> Result<Option<Document>, ConnectError> {
+    let document = match &data.value {
+        Value::Null => return Ok(None),
+        Value::String(text) => Document::parse(text),
+        Value::Bytes(bytes) => {
+            Document::decode(bytes).ok_or("the bytes are not valid BSON".to_owned())
+        }
+        value => match bson(data.schema.as_deref(), value)? {
+            Bson::Document(document) => Ok(document),
+            _ => Err("expected a struct, a map, JSON or BSON".to_owned()),
+        },
+    };
+    document.map(Some).map_err(|reason| ConnectError::data(format!("not a document: {reason}")))
+}
+
+/// Returns the fields that hold Debezium's placeholder for a value that the source database did not
+/// send.
+pub fn marked_fields<'a>(marks: &Marks, value: &'a Value) -> Vec<&'a str> {
+    match value {
+        Value::Struct(record) => {
+            let marked =
+                record.fields().filter(|(field, value)| marks.is_mark(&field.schema, value));
+            marked.map(|(field, _)| field.name.as_str()).collect()
+        }
+        Value::Map(entries) => {
+            let marked = entries.iter().filter(|(_, value)| value.as_str() == Some(PLACEHOLDER));
+            marked.filter_map(|(name, _)| name.as_str()).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn bson(schema: Option<&Schema>, value: &Value) -> Result<Bson, ConnectError> {
+    let element = schema.and_then(|schema| schema.element.as_deref());
+    let too_long = || ConnectError::data("a decimal has more than the 34 digits of Decimal128");
+    Ok(match value {
+        Value::Null => Bson::Null,
+        Value::Int8(number) => Bson::Int32((*number).into()),
+        Value::Int16(number) => Bson::Int32((*number).into()),
+        Value::Int32(number) => Bson::Int32(*number),
+        Value::Int64(number) => Bson::Int64(*number),
+        Value::Float32(number) => Bson::Double((*number).into()),
+        Value::Float64(number) => Bson::Double(*number),
+        Value::Boolean(flag) => Bson::Boolean(*flag),
+        Value::String(text) => Bson::String(text.clone()),
+        Value::Date(ms) => Bson::Date(*ms),
+        Value::Decimal(decimal) => Bson::Decimal(Decimal128::new(*decimal).ok_or_else(too_long)?),
+        Value::Bytes(_) if schema.is_some_and(|schema| schema.is(logical::DECIMAL)) => {
+            return Err(too_long());
+        }
+        Value::Bytes(bytes) => Bson::Binary(0, bytes.to_vec()),
+        Value::Array(items) => {
+            Bson::Array(items.iter().map(|item| bson(element, item)).collect::<Result<_, _>>()?)
+        }
+        Value::Map(entries) => {
+            // Field order must match the Java connector's, because a reordered `_id` is a different
+            // ID.
+            let entries = hash_map_order(entries).into_iter();
+            let fields = entries.map(|(name, value)| Ok((name.to_string(), bson(element, value)?)));
+            Bson::Document(Document(fields.collect::<Result<_, ConnectError>>()?))
+        }
+        Value::Struct(record) => {
+            let fields = record.fields().map(|(field, value)| {
+                let default = field.schema.default.as_ref().filter(|_| value.is_null());
+                Ok((field.name.clone(), bson(Some(&field.schema), default.unwrap_or(value))?))
+            });
+            Bson::Document(Document(fields.collect::<Result<_, ConnectError>>()?))
+        }
+    })
+}

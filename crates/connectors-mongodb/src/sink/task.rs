@@ -1,0 +1,276 @@
+//! The MongoDB sink connector and its task.
+//!
+//! Each batch is converted to a queue of writes once. A retry sends only the rest of the queue,
+//! with the same generated IDs.
+
+use std::collections::VecDeque;
+use std::time::{Duration, UNIX_EPOCH};
+
+use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{
+    BoxFuture, ConnectError, Connector, SinkConnector, SinkPartition, SinkTask,
+};
+use ottla_connectors_common::keys::tolerates_errors;
+use ottla_connectors_common::outbound::Backoff;
+
+use super::config::{SinkConfig, overriding};
+use super::keys::definition;
+use super::writes::{Namespace, writes};
+use crate::bson::{Bson, Document};
+use crate::client::{Connection, Deployment, MongoError, SECRET_KEYS};
+
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+/// The server's `maxBsonObjectSize`, which limits both a single write and the total size of a
+/// command's writes.
+const BYTES_MAX: usize = 16 << 20;
+/// The server's `maxWriteBatchSize`.
+const WRITES_MAX: usize = 100_000;
+/// Codes for a command that failed because of one record: excessive nesting, invalid BSON, an
+/// invalid namespace, or excessive size.
+const RECORD_ERROR_CODES: [i64; 4] = [15, 22, 73, 10334];
+/// Write error codes that any record would get: unauthorized, or an Atlas limit.
+const FATAL_WRITE_CODES: [i64; 2] = [13, 8000];
+const DUPLICATE_KEY: i64 = 11000;
+
+/// MongoDB's `MongoSinkConnector`.
+pub struct MongoSink;
+
+impl Connector for MongoSink {
+    fn class(&self) -> &'static str {
+        "com.mongodb.kafka.connect.MongoSinkConnector"
+    }
+
+    fn task_class(&self) -> &'static str {
+        "com.mongodb.kafka.connect.sink.MongoSinkTask"
+    }
+
+    fn version(&self) -> &'static str {
+        ottla_connectors_common::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        definition()
+    }
+
+    fn has_key(&self, name: &str) -> bool {
+        SECRET_KEYS.contains(&name) || overriding(name).is_some()
+    }
+
+    fn task_configs(
+        &self,
+        config: &Properties,
+        tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        MongoTask::new(config)?;
+        Ok(vec![config.clone(); tasks_max.max(1)])
+    }
+}
+
+impl SinkConnector for MongoSink {
+    fn start<'a>(
+        &'a self,
+        config: &'a Properties,
+    ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
+        Box::pin(async move { Ok(Box::new(MongoTask::new(config)?) as Box<dyn SinkTask>) })
+    }
+}
+
+/// A write that the server has not confirmed.
+struct Queued {
+    /// Index of its record in the batch.
+    record: usize,
+    namespace: Namespace,
+    command: (&'static str, &'static str),
+    bytes: Vec<u8>,
+    /// The maximum number of writes in a command that starts with this write.
+    writes_max: usize,
+    /// Whether a failed attempt may already have applied the write.
+    is_in_doubt: bool,
+}
+
+struct MongoTask {
+    config: SinkConfig,
+    deployment: Deployment,
+    worker_tolerates_errors: bool,
+    connection: Option<Connection>,
+    backoff: Backoff,
+    /// Empty between batches.
+    queue: VecDeque<Queued>,
+    refused: Vec<(usize, ConnectError)>,
+}
+
+impl SinkTask for MongoTask {
+    fn put<'a>(
+        &'a mut self,
+        records: &'a [ConnectRecord],
+    ) -> BoxFuture<'a, Result<(), ConnectError>> {
+        Box::pin(async move {
+            self.backoff.ready().await?;
+            if self.queue.is_empty() {
+                self.prepare(records);
+            }
+            self.write_queue().await.map_err(|failure| self.backoff.failed(failure))?;
+            self.backoff.succeeded();
+            self.apply_own_tolerance(records)
+        })
+    }
+
+    fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
+        std::mem::take(&mut self.refused)
+    }
+
+    fn assigned<'a>(
+        &'a mut self,
+        _: &'a [SinkPartition],
+        taken: &'a [SinkPartition],
+    ) -> BoxFuture<'a, Result<(), ConnectError>> {
+        // The retried batch will lack the revoked partitions' records, so the queue must be
+        // rebuilt.
+        if !taken.is_empty() {
+            self.queue.clear();
+        }
+        Box::pin(std::future::ready(Ok(())))
+    }
+}
+
+impl MongoTask {
+    fn new(properties: &Properties) -> Result<MongoTask, ConnectError> {
+        Ok(MongoTask {
+            deployment: Deployment::new(properties, &definition().parse(properties)?)?,
+            config: SinkConfig::new(properties)?,
+            worker_tolerates_errors: tolerates_errors(properties),
+            connection: None,
+            backoff: Backoff::new(FIRST_PAUSE, None),
+            queue: VecDeque::new(),
+            refused: Vec::new(),
+        })
+    }
+
+    fn prepare(&mut self, records: &[ConnectRecord]) {
+        self.refused.clear();
+        let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
+        for (index, record) in records.iter().enumerate() {
+            match self.queued(index, record, now_ms) {
+                Ok(queued) => self.queue.extend(queued),
+                Err(error) => self.refused.push((index, error)),
+            }
+        }
+    }
+
+    fn queued(
+        &self,
+        index: usize,
+        record: &ConnectRecord,
+        now_ms: i64,
+    ) -> Result<Vec<Queued>, ConnectError> {
+        let config = self.config.of(&record.topic);
+        let (namespace, writes) = writes(config, record, now_ms)?;
+        let queued = writes.into_iter().map(|write| {
+            let bytes = write.element.encode().filter(|bytes| bytes.len() <= BYTES_MAX);
+            let reason = "the document is larger than 16 MiB, or has a zero byte in a field name";
+            Ok(Queued {
+                record: index,
+                namespace: namespace.clone(),
+                command: write.command,
+                bytes: bytes.ok_or_else(|| ConnectError::data(reason))?,
+                writes_max: config.writes_max.min(WRITES_MAX),
+                is_in_doubt: false,
+            })
+        });
+        queued.collect()
+    }
+
+    async fn write_queue(&mut self) -> Result<(), MongoError> {
+        while !self.queue.is_empty() {
+            let mut connection = match self.connection.take() {
+                Some(connection) => connection,
+                None => self.deployment.connect().await?,
+            };
+            let count = self.next_count();
+            let written = self.write(&mut connection, count).await;
+            if written.is_err() {
+                self.queue.range_mut(..count).for_each(|write| write.is_in_doubt = true);
+            }
+            self.queue.drain(..written?);
+            self.connection = Some(connection);
+        }
+        Ok(())
+    }
+
+    /// Returns how many writes at the front of the queue fit into one command.
+    fn next_count(&self) -> usize {
+        let first = &self.queue[0];
+        let mut bytes = 0;
+        let alike = self.queue.iter().take(first.writes_max).take_while(|write| {
+            bytes += write.bytes.len();
+            write.command == first.command
+                && write.namespace == first.namespace
+                && bytes <= BYTES_MAX
+        });
+        alike.count()
+    }
+
+    /// Sends the first `count` writes and returns how many were applied or rejected. The server
+    /// stops at the first write that it rejects.
+    async fn write(
+        &mut self,
+        connection: &mut Connection,
+        count: usize,
+    ) -> Result<usize, MongoError> {
+        let Queued { namespace: (database, collection), command: (name, field), .. } =
+            &self.queue[0];
+        let command = Document::of(name, collection.as_str())
+            .with("writeConcern", self.deployment.uri.write_concern.clone());
+        let elements: Vec<&[u8]> = self.queue.range(..count).map(|write| &*write.bytes).collect();
+        let reply = match connection.run_with(database, command, field, &elements).await {
+            Err(failure) if RECORD_ERROR_CODES.contains(&failure.code) => {
+                if count == 1 {
+                    return Ok(self.refuse(0, failure));
+                }
+                self.queue.range_mut(..count).for_each(|write| write.writes_max = count / 2);
+                return Ok(0);
+            }
+            reply => reply?,
+        };
+        if let Some(report) = reply.document("writeConcernError") {
+            return Err(MongoError::of(&connection.name, report));
+        }
+        let Some(report) = reply.items("writeErrors").first().and_then(Bson::as_document) else {
+            return Ok(count);
+        };
+        let failure = MongoError::of(&connection.name, report);
+        if failure.error.is_retriable() || FATAL_WRITE_CODES.contains(&failure.code) {
+            return Err(failure);
+        }
+        let index = report.number("index").and_then(|index| usize::try_from(index).ok());
+        let index = index.filter(|index| *index < count).ok_or_else(|| connection.malformed())?;
+        let is_same_id = failure.code == DUPLICATE_KEY && report.at("keyPattern._id").is_some();
+        let is_repetition = is_same_id && self.queue[index].is_in_doubt;
+        Ok(if is_repetition { index + 1 } else { self.refuse(index, failure) })
+    }
+
+    /// Rejects a write's record, and returns the number of writes up to and including that write.
+    fn refuse(&mut self, index: usize, failure: MongoError) -> usize {
+        self.refused.push((self.queue[index].record, ConnectError::data(failure.error.message)));
+        index + 1
+    }
+
+    /// Fails on or skips rejected records if `mongo.errors.tolerance` differs from
+    /// `errors.tolerance`.
+    fn apply_own_tolerance(&mut self, records: &[ConnectRecord]) -> Result<(), ConnectError> {
+        self.refused.sort_by_key(|(index, _)| *index);
+        self.refused.dedup_by_key(|(index, _)| *index);
+        for (index, error) in std::mem::take(&mut self.refused) {
+            let ConnectRecord { topic, partition, offset, .. } = &records[index];
+            match (self.config.of(topic).tolerates_errors, self.worker_tolerates_errors) {
+                (Some(false), true) => return Err(error),
+                (Some(true), false) => {
+                    tracing::warn!(topic, partition, offset, %error, "record skipped: it cannot be written to MongoDB");
+                }
+                _ => self.refused.push((index, error)),
+            }
+        }
+        Ok(())
+    }
+}

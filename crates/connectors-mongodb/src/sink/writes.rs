@@ -1,0 +1,191 @@
+//! Builds the writes for a record and selects their collection.
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::record::ConnectRecord;
+
+use super::config::{Name, TopicConfig};
+use super::documents::{document, marked_fields};
+use super::events;
+use super::processors::{Documents, IdStrategy, Side};
+use crate::bson::{Bson, Document};
+
+/// The write model. A business key is an `_id` whose fields are used as the filter and that is not
+/// stored itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Model {
+    Insert,
+    Replace,
+    ReplaceByBusinessKey,
+    Update,
+    UpdateWithTimes,
+    UpdateByBusinessKey,
+    Delete,
+    DeleteByBusinessKey,
+}
+
+/// One entry in an insert, update or delete command.
+#[derive(Debug)]
+pub struct Write {
+    /// The command name, and the field that holds its entries.
+    pub command: (&'static str, &'static str),
+    pub element: Document,
+}
+
+/// Database and collection.
+pub type Namespace = (String, String);
+
+impl Write {
+    fn insert(document: Document) -> Write {
+        Write { command: ("insert", "documents"), element: document }
+    }
+
+    /// Applies operators such as `$set` to one document.
+    pub fn update(
+        filter: Document,
+        change: Document,
+        upserts: bool,
+    ) -> Result<Write, ConnectError> {
+        let element = Document::of("q", literal(filter)?).with("u", change).with("upsert", upserts);
+        Ok(Write { command: ("update", "updates"), element })
+    }
+
+    pub fn replace(filter: Document, new: Document, upserts: bool) -> Result<Write, ConnectError> {
+        match new.0.iter().find(|(name, _)| name.starts_with('$')) {
+            Some((name, _)) => Err(ConnectError::data(format!(
+                "the field {name} would be interpreted as an operator"
+            ))),
+            None => Write::update(filter, new, upserts),
+        }
+    }
+
+    pub fn delete(filter: Document) -> Result<Write, ConnectError> {
+        let element = Document::of("q", literal(filter)?).with("limit", 1);
+        Ok(Write { command: ("delete", "deletes"), element })
+    }
+}
+
+/// Builds the writes for a record. `now_ms` is the timestamp that some write models store.
+///
+/// # Errors
+/// Fails if the record is incompatible with the settings.
+pub fn writes(
+    config: &TopicConfig,
+    record: &ConnectRecord,
+    now_ms: i64,
+) -> Result<(Namespace, Vec<Write>), ConnectError> {
+    let value = document(&record.value)
+        .map_err(|error| ConnectError::data(format!("the value is {error}")))?;
+    let mut both = Documents { key: document(&record.key), value };
+    let name = |name: &Name| name_of(name, config.needs_names, &record.topic, &both);
+    let namespace = (name(&config.database)?, name(&config.collection)?);
+    if config.has_events {
+        return Ok((namespace, events::writes(both.value.unwrap_or_default())?));
+    }
+    let marked = marked_fields(&config.marks, &record.value.value);
+    if let Some(value) = &mut both.value {
+        value.0.retain(|(name, _)| !marked.contains(&name.as_str()));
+    }
+    config.chain.apply(record, &mut both)?;
+    let (model, value) = match (both.value.take(), config.deletion) {
+        (Some(_), _) if config.model == Model::Delete => (Model::Delete, id_in_key(&both)?),
+        (Some(value), _) => (config.model, value),
+        (None, Some(model)) => (model, Document::of("_id", config.chain.id(record, &both)?)),
+        (None, None) => return Err(ConnectError::data("a null value needs delete.on.null.values")),
+    };
+    let is_partial = matches!(config.chain.strategy, IdStrategy::Partial(_));
+    let write = write(model, value, is_partial, !marked.is_empty(), now_ms)?;
+    Ok((namespace, vec![write]))
+}
+
+fn write(
+    model: Model,
+    mut value: Document,
+    has_partial_id: bool,
+    lacks_fields: bool,
+    now_ms: i64,
+) -> Result<Write, ConnectError> {
+    use Model::{DeleteByBusinessKey, ReplaceByBusinessKey, UpdateByBusinessKey};
+    let filter = match model {
+        Model::Insert => return Ok(Write::insert(value)),
+        ReplaceByBusinessKey | UpdateByBusinessKey | DeleteByBusinessKey => {
+            match value.remove("_id") {
+                Some(Bson::Document(key)) if has_partial_id => flattened("", key),
+                Some(Bson::Document(key)) => key,
+                _ => {
+                    let hint = "hint: set document.id.strategy.overwrite.existing=true";
+                    return Err(ConnectError::data(format!(
+                        "the _id is not a business key; {hint}"
+                    )));
+                }
+            }
+        }
+        _ => {
+            let id = if model == Model::Update {
+                value.remove("_id")
+            } else {
+                value.get("_id").cloned()
+            };
+            Document::of("_id", id.ok_or_else(|| ConnectError::data("the document has no _id"))?)
+        }
+    };
+    match model {
+        Model::Delete | DeleteByBusinessKey => Write::delete(filter),
+        Model::Replace | ReplaceByBusinessKey if !lacks_fields => {
+            Write::replace(filter, value, true)
+        }
+        Model::UpdateWithTimes | UpdateByBusinessKey => {
+            let change = Document::of("$set", value.with("_modifiedTS", Bson::Date(now_ms)))
+                .with("$setOnInsert", Document::of("_insertedTS", Bson::Date(now_ms)));
+            Write::update(filter, change, true)
+        }
+        _ => Write::update(filter, Document::of("$set", value), true),
+    }
+}
+
+/// Returns a document whose `_id` is the key's `_id` or, failing that, the entire key.
+fn id_in_key(both: &Documents) -> Result<Document, ConnectError> {
+    let key = both.of(Side::Key)?.ok_or_else(|| ConnectError::data("a deletion needs a key"))?;
+    Ok(Document::of("_id", key.get("_id").cloned().unwrap_or_else(|| key.clone().into())))
+}
+
+/// Rejects a filter that is empty or contains a query, because it could match other documents.
+fn literal(filter: Document) -> Result<Document, ConnectError> {
+    let is_operator = |(name, _): &(String, Bson)| name.starts_with('$');
+    let is_query = |field: &(String, Bson)| match &field.1 {
+        _ if is_operator(field) => true,
+        Bson::Document(inner) => inner.0.iter().any(is_operator),
+        value => matches!(value, Bson::Regex(..)),
+    };
+    if filter.0.is_empty() || filter.0.iter().any(is_query) {
+        Err(ConnectError::data("the id is empty or contains a query, and could match any document"))
+    } else {
+        Ok(filter)
+    }
+}
+
+/// Flattens nested fields to dotted names such as `a.b`.
+fn flattened(prefix: &str, document: Document) -> Document {
+    let fields = document.0.into_iter().flat_map(|(name, value)| match value {
+        Bson::Document(inner) => flattened(&format!("{prefix}{name}."), inner).0,
+        value => vec![(format!("{prefix}{name}"), value)],
+    });
+    Document(fields.collect())
+}
+
+fn name_of(
+    name: &Name,
+    is_needed: bool,
+    topic: &str,
+    both: &Documents,
+) -> Result<String, ConnectError> {
+    let usual = || name.usual.as_deref().unwrap_or(topic).to_owned();
+    let Some((side, path)) = &name.field else { return Ok(usual()) };
+    let found = both.of(*side)?.and_then(|document| document.at(path)?.as_str());
+    match found.filter(|text| !text.is_empty() && !text.contains('\0')) {
+        Some(text) => Ok(text.to_owned()),
+        None if is_needed => {
+            Err(ConnectError::data(format!("the {} has no name at {path}", side.name())))
+        }
+        None => Ok(usual()),
+    }
+}

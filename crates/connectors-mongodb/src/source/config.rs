@@ -1,0 +1,204 @@
+//! Pure. Parses the source's settings and builds its commands.
+
+use std::time::Duration;
+
+use fancy_regex::Regex;
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::Settings;
+use ottla_connect_api::json::Json;
+use ottla_connectors_common::instants::read_instant;
+use ottla_connectors_common::keys::{duration, given, is};
+
+use super::fragments::SPLIT_STAGE;
+use crate::bson::{Bson, Document};
+use crate::client::Uri;
+use crate::keys::{object, objects, wrong};
+
+/// Settings for reading.
+pub struct SourceConfig {
+    /// Empty to watch all databases.
+    pub database: String,
+    pub collection: String,
+    /// `None` if there is no initial snapshot.
+    pub copy: Option<CopyConfig>,
+    pub batch_size: i64,
+    pub await_time: Duration,
+    /// Whether the task continues when its resume point is no longer in the oplog.
+    pub tolerates_gaps: bool,
+    pipeline: Vec<Document>,
+    /// Whether the connector has asked the server to split large events.
+    splits_events: bool,
+    options: Document,
+    collation: Document,
+    start_time: Option<Bson>,
+}
+
+/// Settings of `copy_existing`.
+pub struct CopyConfig {
+    pub namespaces: Regex,
+    pipeline: Vec<Document>,
+    allows_disk_use: bool,
+}
+
+/// Returns the source partition. Apart from the scheme, it includes only the hosts of the
+/// connection string.
+pub fn partition(uri: &Uri, settings: &Settings) -> Json {
+    let names = [given(settings, "database"), given(settings, "collection")];
+    let namespace = names.into_iter().flatten().collect::<Vec<_>>().join(".");
+    let scheme = if uri.srv.is_some() { "mongodb+srv" } else { "mongodb" };
+    let usual = format!("{scheme}://{}/{namespace}", uri.hosts.join(","));
+    Json::object([("ns", given(settings, "offset.partition.name").unwrap_or(&usual).into())])
+}
+
+impl SourceConfig {
+    /// Parses the settings.
+    ///
+    /// # Errors
+    /// Fails if a setting is invalid.
+    pub fn new(settings: &Settings) -> Result<SourceConfig, ConnectError> {
+        let database = settings.string("database");
+        let collection = settings.string("collection");
+        if database.is_empty() && !collection.is_empty() {
+            return Err(wrong(settings, "collection", "It needs a database"));
+        }
+        let copies = match given(settings, "startup.mode") {
+            Some(_) => is(settings, "startup.mode", "copy_existing"),
+            None => settings.flag("copy.existing"),
+        };
+        let sizes = ["batch.size", "poll.max.batch.size"].map(|key| settings.number(key));
+        Ok(SourceConfig {
+            copy: copies.then(|| CopyConfig::new(settings)).transpose()?,
+            batch_size: sizes.into_iter().flatten().filter(|size| *size > 0).min().unwrap_or(1),
+            await_time: duration(settings, "poll.await.time.ms"),
+            tolerates_gaps: is(settings, "mongo.errors.tolerance", "all"),
+            pipeline: objects(settings, "pipeline")?,
+            splits_events: false,
+            options: stream_options(settings)?,
+            collation: object(settings, "collation")?,
+            start_time: start_time(settings)?,
+            database,
+            collection,
+        })
+    }
+
+    /// Clears the configured start time once it is no longer in the oplog.
+    pub fn start_now(&mut self) {
+        self.start_time = None;
+    }
+
+    /// Makes the server split events above its size limit into fragments. False if the pipeline already does that.
+    pub fn split_large_events(&mut self) -> bool {
+        let is_new = self.pipeline.iter().all(|stage| stage.get(SPLIT_STAGE).is_none());
+        is_new && !std::mem::replace(&mut self.splits_events, true)
+    }
+
+    /// Undoes [`split_large_events`](Self::split_large_events), for a server that cannot do it.
+    pub fn stop_splitting_events(&mut self) {
+        self.splits_events = false;
+    }
+
+    /// Returns whether the connector requested event splitting. Fragments that the user's pipeline
+    /// requests are published unchanged.
+    pub fn splits_events(&self) -> bool {
+        self.splits_events
+    }
+
+    /// Returns the database and command that open the change stream after a resume token. The first
+    /// batch is empty but carries a token.
+    pub fn watch(&self, token: Option<&Document>) -> (&str, Document) {
+        let mut options = self.options.clone();
+        match (token, &self.start_time) {
+            (Some(token), _) => options.set("startAfter", token.clone()),
+            (None, Some(time)) => options.set("startAtOperationTime", time.clone()),
+            (None, None) => {}
+        }
+        if self.database.is_empty() {
+            options.set("allChangesForCluster", true);
+        }
+        let target =
+            if self.collection.is_empty() { 1.into() } else { self.collection.as_str().into() };
+        let mut stages = [&[Document::of("$changeStream", options)], &self.pipeline[..]].concat();
+        if self.splits_events {
+            stages.push(Document::of(SPLIT_STAGE, Document::default()));
+        }
+        let mut command = aggregate(target, stages, 0);
+        if !self.collation.0.is_empty() {
+            command.set("collation", self.collation.clone());
+        }
+        (if self.database.is_empty() { "admin" } else { &self.database }, command)
+    }
+
+    /// Builds the command that reads each document in a collection as an insert event.
+    pub fn read(&self, copy: &CopyConfig, database: &str, collection: &str) -> Document {
+        let namespace = Document::of("db", database).with("coll", collection);
+        let event = Document::of("_id", Document::of("_id", "$_id").with("copyingData", true))
+            .with("operationType", "insert")
+            .with("documentKey", Document::of("_id", "$_id"))
+            .with("fullDocument", "$$ROOT")
+            .with("ns", Document::of("$literal", namespace));
+        let as_event = [Document::of("$replaceRoot", Document::of("newRoot", event))];
+        let stages = [&copy.pipeline[..], &as_event, &self.pipeline].concat();
+        aggregate(collection.into(), stages, self.batch_size)
+            .with("allowDiskUse", copy.allows_disk_use)
+    }
+}
+
+impl CopyConfig {
+    fn new(settings: &Settings) -> Result<CopyConfig, ConnectError> {
+        let key = |older: &str| {
+            let newer = format!("startup.mode.{older}");
+            if given(settings, &newer).is_some() { newer } else { older.to_owned() }
+        };
+        let expression = key("copy.existing.namespace.regex");
+        Ok(CopyConfig {
+            namespaces: Regex::new(&settings.string(&expression))
+                .map_err(|error| wrong(settings, &expression, &error.to_string()))?,
+            pipeline: objects(settings, &key("copy.existing.pipeline"))?,
+            allows_disk_use: settings.flag("startup.mode.copy.existing.allow.disk.use")
+                && settings.flag("copy.existing.allow.disk.use"),
+        })
+    }
+}
+
+fn aggregate(target: Bson, stages: Vec<Document>, batch_size: i64) -> Document {
+    Document::of("aggregate", target)
+        .with("pipeline", Bson::Array(stages.into_iter().map(Bson::from).collect()))
+        .with("cursor", Document::of("batchSize", batch_size))
+}
+
+fn stream_options(settings: &Settings) -> Result<Document, ConnectError> {
+    let mut options = Document::default();
+    let after = ["default", "updateLookup", "whenAvailable", "required"];
+    let before = ["default", "off", "whenAvailable", "required"];
+    for (key, option, choices) in [
+        ("change.stream.full.document", "fullDocument", after),
+        ("change.stream.full.document.before.change", "fullDocumentBeforeChange", before),
+    ] {
+        match choices.into_iter().find(|choice| is(settings, key, choice)) {
+            None if given(settings, key).is_some() => {
+                return Err(wrong(settings, key, &format!("Expected {}", choices.join(", "))));
+            }
+            None | Some("default") => {}
+            Some(choice) => options.set(option, choice),
+        }
+    }
+    if settings.flag("publish.full.document.only") {
+        options.set("fullDocument", "updateLookup");
+    }
+    if settings.flag("change.stream.show.expanded.events") {
+        options.set("showExpandedEvents", true);
+    }
+    Ok(options)
+}
+
+fn start_time(settings: &Settings) -> Result<Option<Bson>, ConnectError> {
+    let key = "startup.mode.timestamp.start.at.operation.time";
+    let text = given(settings, key).filter(|_| is(settings, "startup.mode", "timestamp"));
+    let Some(text) = text else { return Ok(None) };
+    let seconds = text.parse().ok().or_else(|| u32::try_from(read_instant(text)? / 1000).ok());
+    match (seconds, Bson::parse(text)) {
+        (Some(seconds), _) => Ok(Some(Bson::Timestamp(seconds, 0))),
+        (None, Ok(time @ Bson::Timestamp(..))) => Ok(Some(time)),
+        _ => Err(wrong(settings, key, "Expected seconds since 1970, ISO 8601 or a $timestamp")),
+    }
+}

@@ -1,0 +1,197 @@
+//! Reads the change stream and tracks its resume token across reconnects.
+//!
+//! The resume token is captured before the initial snapshot begins and is kept even if the snapshot
+//! restarts. The stream therefore contains every change that the snapshot may have missed.
+
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connectors_common::outbound::Backoff;
+
+use super::config::SourceConfig;
+use super::copy::Copying;
+use super::fragments::{Fragments, SPLIT_STAGE};
+use crate::bson::Document;
+use crate::client::{Connection, Cursor, Deployment, MongoError};
+
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+/// Extra time allowed for a snapshot batch, whose pipeline may first scan an entire collection.
+const SNAPSHOT_EXTRA_TIMEOUT: Duration = Duration::from_secs(600);
+const HISTORY_LOST: i64 = 286;
+/// Code for a resume token that the oplog does not have, and for a pipeline that changes the tokens.
+const STREAM_FATAL: i64 = 280;
+const EVENT_TOO_LARGE: i64 = 10334;
+const UNKNOWN_STAGE: i64 = 40324;
+
+/// A batch of events and the position after them.
+pub struct Batch {
+    pub events: Vec<Document>,
+    /// The resume token after the events or, during the snapshot, the token captured before it.
+    pub token: Document,
+    /// True until the initial snapshot is complete.
+    pub is_copy: bool,
+}
+
+/// Reads batches.
+pub struct Reader {
+    config: SourceConfig,
+    deployment: Deployment,
+    backoff: Backoff,
+    connection: Option<Connection>,
+    /// The resume token after the last batch.
+    token: Option<Document>,
+    copy: Option<Copying>,
+    stream: Option<Cursor>,
+    fragments: Fragments,
+}
+
+impl Reader {
+    /// Creates a reader that resumes after `token`. It takes a snapshot first if `may_copy` is set
+    /// and the settings ask for a snapshot.
+    pub fn new(
+        config: SourceConfig,
+        deployment: Deployment,
+        token: Option<Document>,
+        may_copy: bool,
+    ) -> Reader {
+        let backoff = Backoff::new(FIRST_PAUSE, None);
+        let copy = may_copy.then(Copying::default);
+        Reader {
+            config,
+            deployment,
+            backoff,
+            connection: None,
+            token,
+            copy,
+            stream: None,
+            fragments: Fragments::default(),
+        }
+    }
+
+    /// Waits for the next batch, which may be empty. Not cancel-safe.
+    ///
+    /// # Errors
+    /// Fails if a command fails. After a retriable error, the next call resumes after the last
+    /// batch.
+    pub async fn next(&mut self) -> Result<Batch, ConnectError> {
+        self.backoff.wait().await;
+        match self.read().await {
+            Ok(batch) => {
+                self.backoff.succeeded();
+                Ok(batch)
+            }
+            Err(failure) => {
+                let error = self.recover(failure);
+                Err(self.backoff.failed(error))
+            }
+        }
+    }
+
+    async fn read(&mut self) -> Result<Batch, MongoError> {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => self.deployment.connect().await?,
+        };
+        let events = match self.copied(&mut connection).await? {
+            Some(events) => events,
+            None => self.changes(&mut connection).await?,
+        };
+        let token = self.token.clone().ok_or_else(|| connection.malformed())?;
+        self.connection = Some(connection);
+        Ok(Batch { events, token, is_copy: self.copy.is_some() })
+    }
+
+    /// Returns the next snapshot documents, or `None` if no snapshot is in progress.
+    async fn copied(
+        &mut self,
+        connection: &mut Connection,
+    ) -> Result<Option<Vec<Document>>, MongoError> {
+        if let (Some(copy), Some(settings)) = (&mut self.copy, &self.config.copy) {
+            if self.token.is_none() {
+                let (database, command) = self.config.watch(None);
+                let stream = Cursor::open(connection, database, command).await?;
+                self.token.clone_from(&stream.resume_token);
+                stream.close(connection).await?;
+            }
+            connection.io_timeout = self.deployment.uri.socket_timeout + SNAPSHOT_EXTRA_TIMEOUT;
+            if let Some(events) = copy.next(connection, &self.config, settings).await? {
+                return Ok(Some(events));
+            }
+            tracing::info!("the initial snapshot of the MongoDB collections is complete");
+        }
+        self.copy = None;
+        Ok(None)
+    }
+
+    async fn changes(&mut self, connection: &mut Connection) -> Result<Vec<Document>, MongoError> {
+        connection.io_timeout = self.deployment.uri.socket_timeout + self.config.await_time;
+        let mut stream = match self.stream.take() {
+            Some(stream) => {
+                let options = Document::of("batchSize", self.config.batch_size)
+                    .with("maxTimeMS", self.config.await_time.as_millis() as i64);
+                stream.next(connection, options).await?
+            }
+            None => {
+                self.fragments = Fragments::default();
+                let (database, command) = self.config.watch(self.token.as_ref());
+                Cursor::open(connection, database, command).await?
+            }
+        };
+        let mut events = std::mem::take(&mut stream.batch);
+        if self.config.splits_events() {
+            events = self.fragments.join(events).ok_or_else(|| connection.malformed())?;
+        }
+        let of_batch = stream.resume_token.take().filter(|_| !self.fragments.is_pending());
+        let of_last = || events.last()?.document("_id").cloned();
+        self.token = of_batch.or_else(of_last).or(self.token.take());
+        // The server closes the stream when its collection is dropped or renamed. A new stream
+        // resumes after that event.
+        self.stream = Some(stream).filter(|stream| !stream.is_exhausted());
+        Ok(events)
+    }
+
+    /// Prepares the next attempt after a failure, and returns the error for the worker.
+    fn recover(&mut self, failure: MongoError) -> ConnectError {
+        let MongoError { code, error } = failure;
+        // The offset of an event that was split can only be resumed by a stream that splits it again.
+        let needs_split =
+            code == EVENT_TOO_LARGE || code == STREAM_FATAL && error.message.contains(SPLIT_STAGE);
+        if needs_split && self.copy.is_none() && self.config.split_large_events() {
+            let message = "a change event is larger than 16 MiB; reopening the change stream to read it in fragments";
+            return ConnectError::retriable(message).caused_by(error);
+        }
+        if code == HISTORY_LOST || code == STREAM_FATAL && error.message.contains("not found") {
+            let message = "changes are missing: MongoDB's oplog no longer has the offset";
+            return self.after_gap(message, "reset the connector's offsets", error);
+        }
+        if code == EVENT_TOO_LARGE && self.copy.is_some() {
+            let message = "a document is too large to be copied as an event of at most 16 MiB; \
+                hint: remove its large fields with startup.mode.copy.existing.pipeline";
+            return ConnectError::connect(message).caused_by(error);
+        }
+        let cannot_split = code == UNKNOWN_STAGE && self.config.splits_events();
+        if code == EVENT_TOO_LARGE || cannot_split {
+            if cannot_split {
+                self.config.stop_splitting_events();
+            }
+            let message = "a change event is larger than 16 MiB, and MongoDB cannot split it";
+            let hint = r#"remove fields from events, such as with pipeline=[{"$unset": "updateDescription"}]"#;
+            return self.after_gap(message, hint, error);
+        }
+        error
+    }
+
+    /// Restarts according to `startup.mode` if gaps are tolerated, and returns the error for the
+    /// worker.
+    fn after_gap(&mut self, message: &str, hint: &str, cause: ConnectError) -> ConnectError {
+        if !self.config.tolerates_gaps {
+            let hint = format!("hint: {hint}, or set mongo.errors.tolerance=all");
+            return ConnectError::connect(format!("{message}; {hint}")).caused_by(cause);
+        }
+        self.config.start_now();
+        self.token = None;
+        self.copy = Some(Copying::default());
+        ConnectError::retriable(format!("{message}; restarting according to startup.mode"))
+            .caused_by(cause)
+    }
+}

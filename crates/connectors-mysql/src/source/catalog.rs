@@ -1,0 +1,193 @@
+//! The definitions of all tables as of one binlog position. Pure.
+//!
+//! If a DDL statement cannot be applied, the table is removed from the catalog. Its next row then
+//! finds no definition rather than a wrong one.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::ddl::{Body, Clause, Statement, altered};
+use super::definition::{Definition, TableName};
+use crate::client::quoted_name;
+
+/// Tables and databases.
+#[derive(Clone, Default)]
+pub struct Catalog {
+    /// `lower_case_table_names`
+    pub folds_case: bool,
+    pub server_charset: Option<String>,
+    /// Character sets of the databases.
+    databases: BTreeMap<String, Option<String>>,
+    tables: BTreeMap<TableName, Arc<Definition>>,
+}
+
+/// The part of a DDL statement that affects one table or database.
+#[derive(Clone, Debug)]
+pub struct SchemaChange {
+    pub database: String,
+    pub ddl: String,
+    pub table: Option<TableChange>,
+}
+
+#[derive(Clone, Debug)]
+pub struct TableChange {
+    /// `CREATE`, `ALTER` or `DROP`.
+    pub kind: &'static str,
+    pub name: TableName,
+    /// The table's name before a rename.
+    pub previous: Option<TableName>,
+    /// `None` if the table was dropped or its definition is unknown.
+    pub definition: Option<Arc<Definition>>,
+}
+
+impl SchemaChange {
+    /// Creates a change that affects no table definition.
+    pub fn of_database(database: &str, ddl: &str) -> SchemaChange {
+        SchemaChange { database: database.to_owned(), ddl: ddl.to_owned(), table: None }
+    }
+}
+
+impl Catalog {
+    /// Normalizes the case of a name as the server does for comparisons.
+    pub fn folded(&self, name: &TableName) -> TableName {
+        TableName { database: self.fold(&name.database), table: self.fold(&name.table) }
+    }
+
+    fn fold(&self, name: &str) -> String {
+        if self.folds_case { name.to_lowercase() } else { name.to_owned() }
+    }
+
+    pub fn table(&self, name: &TableName) -> Option<&Arc<Definition>> {
+        self.tables.get(&self.folded(name))
+    }
+
+    /// Applies a parsed statement whose text is `ddl`, and returns the resulting changes.
+    pub fn apply(&mut self, statement: Statement, ddl: &str) -> Vec<SchemaChange> {
+        let database = match statement {
+            Statement::CreateTable { name, keeps, body } => {
+                let definition = match (self.table(&name), body) {
+                    (Some(known), _) if keeps => Some(Arc::clone(known)),
+                    (_, Body::Like(other)) => self.table(&other).cloned(),
+                    (_, Body::Clauses(clauses)) => {
+                        self.alter(&name, &Definition::default(), clauses)
+                    }
+                };
+                return vec![self.change("CREATE", &name, None, definition, ddl.to_owned())];
+            }
+            Statement::AlterTable { name, to, clauses } => {
+                let known = self.table(&name);
+                let definition = known.and_then(|known| self.alter(&name, known, clauses));
+                let (current, previous) = to.as_ref().map_or((&name, None), |to| (to, Some(&name)));
+                return vec![self.change("ALTER", current, previous, definition, ddl.to_owned())];
+            }
+            Statement::RenameTables(pairs) => {
+                let rename = |(from, to): &(TableName, TableName)| {
+                    let own = format!("RENAME TABLE {} TO {}", in_sql(from), in_sql(to));
+                    let ddl = if pairs.len() == 1 { ddl.to_owned() } else { own };
+                    let definition = self.table(from).cloned();
+                    self.change("ALTER", to, Some(from), definition, ddl)
+                };
+                return pairs.iter().map(rename).collect();
+            }
+            Statement::DropTables(names) => {
+                let verb =
+                    if ddl.contains("IF EXISTS") { "DROP TABLE IF EXISTS" } else { "DROP TABLE" };
+                let remove = |name: &TableName| {
+                    self.change("DROP", name, None, None, format!("{verb} {}", in_sql(name)))
+                };
+                return names.iter().map(remove).collect();
+            }
+            Statement::CreateIndex(name) => Some(name.database),
+            other => self.apply_to_database(other),
+        };
+        database.iter().map(|database| SchemaChange::of_database(database, ddl)).collect()
+    }
+
+    /// Applies a database-level statement and returns the database name, which is empty for a
+    /// server-level statement.
+    fn apply_to_database(&mut self, statement: Statement) -> Option<String> {
+        let (name, charset) = match statement {
+            Statement::ServerCharset(charset) => {
+                self.server_charset = Some(charset);
+                return Some(String::new());
+            }
+            Statement::DropDatabase(name) => {
+                self.empty(&name);
+                return Some(name);
+            }
+            Statement::CreateDatabase { name, keeps: true, .. }
+                if self.databases.contains_key(&self.fold(&name)) =>
+            {
+                return Some(name);
+            }
+            Statement::CreateDatabase { name, charset, .. } => {
+                self.empty(&name);
+                (name, charset)
+            }
+            Statement::AlterDatabase { name, charset: None } => return Some(name),
+            Statement::AlterDatabase { name, charset } => (name, charset),
+            _ => return None,
+        };
+        let charset = charset.filter(|name| name != "default");
+        self.databases.insert(self.fold(&name), charset.or(self.server_charset.clone()));
+        Some(name)
+    }
+
+    fn empty(&mut self, database: &str) {
+        let database = self.fold(database);
+        self.tables.retain(|name, _| name.database != database);
+        self.databases.remove(&database);
+    }
+
+    fn alter(
+        &self,
+        name: &TableName,
+        table: &Definition,
+        clauses: Result<Vec<Clause>, String>,
+    ) -> Option<Arc<Definition>> {
+        let charset = self
+            .databases
+            .get(&self.fold(&name.database))
+            .unwrap_or(&self.server_charset)
+            .as_deref();
+        let changed = clauses.and_then(|clauses| altered(table, &clauses, charset));
+        let warn = |reason: &String| {
+            tracing::warn!(table = %name, "cannot apply a schema change, so the table's definition is now unknown: {reason}");
+        };
+        changed.inspect_err(warn).ok().map(Arc::new)
+    }
+
+    fn change(
+        &mut self,
+        kind: &'static str,
+        name: &TableName,
+        previous: Option<&TableName>,
+        definition: Option<Arc<Definition>>,
+        ddl: String,
+    ) -> SchemaChange {
+        let name = self.folded(name);
+        let previous = previous.map(|name| self.folded(name));
+        let database = name.database.clone();
+        let change = TableChange { kind, name, previous, definition };
+        self.set(&change);
+        SchemaChange { database, ddl, table: Some(change) }
+    }
+
+    /// Stores the result of a table change.
+    pub fn set(&mut self, change: &TableChange) {
+        for name in change.previous.iter().chain([&change.name]) {
+            self.tables.remove(&self.folded(name));
+        }
+        if let Some(definition) = &change.definition {
+            self.tables.insert(self.folded(&change.name), Arc::clone(definition));
+        }
+    }
+}
+
+/// Returns a table's quoted, qualified name.
+pub fn in_sql(name: &TableName) -> String {
+    format!("{}.{}", quoted_name(&name.database), quoted_name(&name.table))
+}

@@ -1,0 +1,363 @@
+//! Converts the rows and statements in the binlog to change events.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::Value;
+use ottla_connectors_cdc::attempts::now_ns;
+use ottla_connectors_cdc::envelope::Operation;
+
+use super::catalog::SchemaChange;
+use super::config::{Handling, SnapshotMode};
+use super::ddl::Statement;
+use super::definition::{Definition, TableName};
+use super::events::{Source, Table, UNSUPPORTED_COLUMN};
+use super::position::{self, Position};
+use super::reader::Reader;
+use super::stream::Log;
+use super::transaction::{Content, Item, Transaction};
+use super::{keys, server, table_map};
+use crate::binlog::{Change, Header, Rows, TableMap};
+use crate::client::failed;
+
+/// Each table's latest table map and event builder, by database and name. The builder is `None` if
+/// the table is not captured.
+pub type Tables = BTreeMap<String, BTreeMap<String, (Arc<TableMap>, Option<Arc<Table>>)>>;
+
+/// The position of an event within its transaction.
+#[derive(Clone, Copy)]
+struct Origin<'a> {
+    transaction: &'a Transaction,
+    index: u64,
+    header: &'a Header,
+}
+
+impl Reader {
+    /// Adds the events for items of a committed transaction.
+    pub(super) async fn add_items(
+        &mut self,
+        log: &mut Log,
+        transaction: &Transaction,
+        items: Vec<Item>,
+    ) -> Result<(), ConnectError> {
+        for Item { index, header, content } in items {
+            match content {
+                Content::Annotation(text) => log.annotation = Some(text),
+                // A rollback does not undo DDL.
+                Content::Statement(statement, sql) => {
+                    let origin = Origin { transaction, index, header: &header };
+                    self.statement(log, origin, *statement, &sql).await?;
+                }
+                _ if index < self.position.event || transaction.is_rolled_back(index) => {}
+                Content::Rows(rows) => {
+                    self.rows(log, Origin { transaction, index, header: &header }, &rows).await?;
+                }
+                Content::Unreadable(reason) => {
+                    self.skip_unreadable(ConnectError::connect(reason))?
+                }
+            }
+            if self.is_full() {
+                self.hand_over().await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn rows(
+        &mut self,
+        log: &mut Log,
+        origin: Origin<'_>,
+        rows: &Rows,
+    ) -> Result<(), ConnectError> {
+        // Execute all signals in an event before any offset advances past one of its rows.
+        if origin.index > self.position.event || self.position.row == 0 {
+            self.take_signals(log, rows).await?;
+        }
+        let mut table = self.cached_table(log, &rows.table).await?;
+        if let Some(known) = table.as_ref().filter(|table| !table.uncertain_labels.is_empty())
+            && self.correct_row_labels(rows, &known.uncertain_labels).await?
+        {
+            log.tables.clear();
+            table = self.cached_table(log, &rows.table).await?;
+        }
+        let Some(table) = table else { return Ok(()) };
+        if origin.index > self.position.event {
+            self.position.event = origin.index;
+            self.position.row = 0;
+        }
+        self.batch_bytes += rows.size();
+        self.add_rows(
+            &table,
+            rows,
+            origin.transaction.source(origin.header, log.annotation.as_deref()),
+        )
+    }
+
+    async fn cached_table(
+        &mut self,
+        log: &mut Log,
+        map: &Arc<TableMap>,
+    ) -> Result<Option<Arc<Table>>, ConnectError> {
+        let known = log.tables.get(&map.database).and_then(|tables| tables.get(&map.table));
+        if let Some((_, table)) = known.filter(|(last, _)| Arc::ptr_eq(last, map)) {
+            return Ok(table.clone());
+        }
+        let table = self.table_of(map).await?.map(Arc::new);
+        let tables = log.tables.entry(map.database.clone()).or_default();
+        tables.insert(map.table.clone(), (Arc::clone(map), table.clone()));
+        Ok(table)
+    }
+
+    fn add_rows(
+        &mut self,
+        table: &Table,
+        rows: &Rows,
+        source: Source<'_>,
+    ) -> Result<(), ConnectError> {
+        let operation = match rows.change {
+            Change::Insert => Operation::Create,
+            Change::Update => Operation::Update,
+            Change::Delete => Operation::Delete,
+        };
+        let head = self.position.head();
+        let now_ns = now_ns();
+        let mut images = rows.images();
+        let mut cells = Vec::new();
+        for row in 0.. {
+            // After an image that cannot be decoded, the start of the next row is unknown.
+            match images.read(&mut cells) {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(error) => {
+                    return self.skip_unreadable(ConnectError::connect(error.to_string()));
+                }
+            }
+            let first = table.of_log(&cells);
+            let values = match operation {
+                Operation::Create => first.map(|after| (None, Some(after))),
+                Operation::Delete => first.map(|before| (Some(before), None)),
+                _ => {
+                    if let Err(error) = images.read(&mut cells) {
+                        return self.skip_unreadable(ConnectError::connect(error.to_string()));
+                    }
+                    first.and_then(|before| Ok((Some(before), Some(table.of_log(&cells)?))))
+                }
+            };
+            if row < self.position.row {
+                continue;
+            }
+            match values {
+                Ok((before, after)) => self.add_change(
+                    table,
+                    operation,
+                    before,
+                    after,
+                    &head,
+                    Source { row, ..source },
+                    now_ns,
+                ),
+                Err(error) => self.skip_unreadable(error)?,
+            }
+            self.position.row = row + 1;
+        }
+        Ok(())
+    }
+
+    /// Adds the records for one row. Only the last record's offset points past the row, so a crash
+    /// between them repeats them all.
+    fn add_change(
+        &mut self,
+        table: &Table,
+        operation: Operation,
+        before: Option<Vec<Value>>,
+        after: Option<Vec<Value>>,
+        head: &str,
+        source: Source<'_>,
+        now_ns: i64,
+    ) {
+        self.follow_row(table, operation, &before, &after);
+        if self.config.cdc.skips(operation) {
+            return;
+        }
+        let origin = self.sources.of_table(&source, table);
+        let records = table.events.records(operation, before, after, origin, now_ns);
+        let count = records.len();
+        for (index, record) in records.into_iter().enumerate() {
+            let rows = source.row + u64::from(index + 1 == count);
+            self.add(record, position::short(head, self.position.event, rows));
+        }
+    }
+
+    /// Returns the event builder for the rows that follow a table map, or `None` if they are
+    /// skipped.
+    async fn table_of(&mut self, map: &TableMap) -> Result<Option<Table>, ConnectError> {
+        let name = self.catalog.folded(&TableName::new(&map.database, &map.table));
+        if !self.config.has_table(&name) {
+            return Ok(None);
+        }
+        let recovers = self.config.snapshot_mode == SnapshotMode::Recovery;
+        let definition = match table_map::checked(self.catalog.table(&name).map(Arc::as_ref), map) {
+            Err(_) if recovers => self.recover_table(&name, map).await?,
+            checked => checked,
+        };
+        let reason = match definition {
+            Ok(definition) => {
+                return match Table::new(&self.config, &self.sources, &name, &definition, Some(map))
+                {
+                    Ok(table) => Ok(Some(table)),
+                    // An invalid setting, such as a mask that does not fit, is never skipped.
+                    Err(error) if error.class == UNSUPPORTED_COLUMN => {
+                        self.skip_unreadable(error).map(|()| None)
+                    }
+                    Err(error) => Err(error),
+                };
+            }
+            Err(reason) => reason,
+        };
+        let hint = if recovers {
+            "the table has changed since, so recovery cannot help: delete the connector's \
+                 offset to take a new snapshot, or skip these rows with \
+                 inconsistent.schema.handling.mode=warn"
+        } else {
+            "snapshot.mode=recovery uses the table's current definition if it matches the rows"
+        };
+        let error = ConnectError::connect(format!(
+            "Encountered change event for table {name} whose schema isn't known to this connector: {reason}; hint: {hint}"
+        ));
+        self.leave_out(self.config.inconsistent, error).map(|()| None)
+    }
+
+    /// Adopts a table's current definition if it matches the table map.
+    async fn recover_table(
+        &mut self,
+        name: &TableName,
+        map: &TableMap,
+    ) -> Result<Result<Definition, String>, ConnectError> {
+        let mut queries = self.connect().await?;
+        let creation = server::creation(&mut queries, name).await;
+        queries.close().await;
+        let creation = match creation {
+            Err(error) if error.state().starts_with("42") => return Ok(Err(error.to_string())),
+            creation => creation.map_err(failed("cannot read a table's definition"))?,
+        };
+        let before = self.catalog.clone();
+        let changes = self.follow(vec![(name.database.clone(), creation)]);
+        let checked = table_map::checked(self.catalog.table(name).map(Arc::as_ref), map);
+        if checked.is_ok() {
+            self.record_recovered(&changes).await?;
+            tracing::info!(connector = self.config.cdc.name, table = %name, "definition recovered from the server");
+        } else {
+            self.catalog = before;
+        }
+        Ok(checked)
+    }
+
+    /// Fails, warns or silently skips unreadable rows, according to
+    /// `event.processing.failure.handling.mode`.
+    pub(super) fn skip_unreadable(&self, mut error: ConnectError) -> Result<(), ConnectError> {
+        if self.config.unreadable == Handling::Fail {
+            error.message = format!("{}; {}=warn skips such rows", error.message, keys::UNREADABLE);
+        }
+        self.leave_out(self.config.unreadable, error)
+    }
+
+    fn leave_out(&self, handling: Handling, error: ConnectError) -> Result<(), ConnectError> {
+        match handling {
+            Handling::Fail => return Err(error),
+            Handling::Warn => {
+                let offset = self.position.to_json();
+                tracing::warn!(connector = self.config.cdc.name, %offset, "rows left out: {error}");
+            }
+            Handling::Skip => {}
+        }
+        Ok(())
+    }
+
+    /// Applies a parsed statement whose text is `sql`.
+    async fn statement(
+        &mut self,
+        log: &mut Log,
+        origin: Origin<'_>,
+        statement: Statement,
+        sql: &str,
+    ) -> Result<(), ConnectError> {
+        for name in statement.tables_with_unlogged_rows() {
+            if self.config.has_table(&self.catalog.folded(name)) {
+                self.warn(&format!(
+                    "a statement has added rows to table {name} or removed rows from it without logging them, so these changes \
+                     have no events: {sql}"
+                ));
+            }
+        }
+        let changes = match statement {
+            Statement::Truncate(name) => return self.truncate(origin, &name),
+            Statement::Rows => {
+                self.warn("a session logged row changes as a statement, so they produce no events");
+                return Ok(());
+            }
+            statement => self.catalog.apply(statement, sql),
+        };
+        if changes.is_empty() {
+            return Ok(());
+        }
+        log.tables.clear();
+        self.follow_statement(&changes);
+        self.follow_renames(&changes);
+        // Whatever position the server reports, a reader that starts at this transaction must not
+        // treat the change as already applied.
+        let pos = u64::from(origin.header.next_position).max(self.position.pos + 1);
+        let recorded_position =
+            Position { pos, is_copying: false, ..self.position.transaction_start() };
+        self.record(&changes, &recorded_position).await?;
+        // `CREATE TABLE … SELECT` has its rows in the same transaction.
+        let index = origin.transaction.is_open.then_some(origin.index);
+        if index.is_none_or(|index| index >= self.position.event) {
+            let source = origin.transaction.source(origin.header, log.annotation.as_deref());
+            let source = Source { thread: None, ..source };
+            changes.iter().for_each(|change| self.announce(change, &source));
+            self.position.event = index.map_or(0, |index| index + 1);
+            self.position.row = 0;
+        }
+        Ok(())
+    }
+
+    /// Forgets what was looked up for changed tables, and warns if a table that was not captured gets the name of a captured table.
+    fn follow_renames(&mut self, changes: &[SchemaChange]) {
+        for table in changes.iter().filter_map(|change| change.table.as_ref()) {
+            self.label_lookups.forget(&table.name);
+            if let Some(previous) = &table.previous
+                && self.config.has_table(&table.name)
+                && !self.config.has_table(previous)
+            {
+                self.warn(&format!(
+                    "table {previous} was renamed to {}; its existing rows have no events. Unless it is the copy of an online \
+                     schema change, send them with an execute-snapshot signal",
+                    table.name
+                ));
+            }
+        }
+    }
+
+    fn truncate(&mut self, origin: Origin<'_>, name: &TableName) -> Result<(), ConnectError> {
+        let name = self.catalog.folded(name);
+        self.follow_table(&name);
+        if origin.transaction.is_excluded
+            || !self.config.has_table(&name)
+            || self.config.cdc.skips(Operation::Truncate)
+        {
+            return Ok(());
+        }
+        // The event contains no row, so the definition is optional.
+        let definition = self.catalog.table(&name).cloned().unwrap_or_default();
+        let table = Table::new(&self.config, &self.sources, &name, &definition, None)?;
+        let source = self.sources.of_table(&origin.transaction.source(origin.header, None), &table);
+        let event = table.events.event(Operation::Truncate, None, None, source, now_ns());
+        self.add(event, self.position.short());
+        Ok(())
+    }
+
+    fn warn(&self, message: &str) {
+        tracing::warn!(connector = self.config.cdc.name, offset = %self.position.to_json(), "{message}");
+    }
+}

@@ -1,0 +1,364 @@
+//! The MySQL-specific parts of signals and incremental snapshots: signaling table rows, chunk
+//! queries, and chunk events.
+//!
+//! A chunk is read using the table's definition at the reader's position. Any later schema change
+//! appears in the binlog before the window closes and causes the chunk to be read again.
+
+use std::sync::Arc;
+
+use ottla_connect_api::data::Value;
+use ottla_connect_api::{BoxFuture, ConnectError};
+use ottla_connectors_cdc::attempts::now_ns;
+use ottla_connectors_cdc::envelope::Operation;
+use ottla_connectors_cdc::incremental::{self, Column, Key, Layout, Order, Row};
+use ottla_connectors_cdc::signals::{self, Database, Failure, Texts};
+
+use super::catalog::{Catalog, SchemaChange, in_sql};
+use super::config::SourceConfig;
+use super::ddl::{Dialect, Statement};
+use super::definition::{self, DataType, Definition, TableName};
+use super::events::{Source, Sources, Table};
+use super::reader::Reader;
+use super::server;
+use super::stream::Log;
+use crate::binlog::{self, Change, Charset, Rows, json_text};
+use crate::client::{Connection, MySqlError, failed, quoted_name, quoted_text};
+
+/// Session settings for reading chunks. The lock timeout is short because streaming pauses while a
+/// chunk is read.
+const SESSION: [&str; 2] = [
+    "SET SESSION autocommit = 1, lock_wait_timeout = 1",
+    "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
+];
+/// Error codes for a missing column and a missing table.
+const NO_COLUMN: u16 = 1054;
+const NO_TABLE: u16 = 1146;
+
+/// `None` is a value that cannot be represented in an event.
+type Cell = Option<Value>;
+
+pub type Signals = signals::Signals<Cell, Table>;
+
+/// The connection for reading chunks, and the reader state that it needs.
+struct Queries<'a> {
+    connection: &'a mut Connection,
+    config: &'a SourceConfig,
+    sources: &'a Sources,
+    catalog: &'a Catalog,
+    dialect: Dialect,
+}
+
+impl Reader {
+    /// Executes a signal or reads a chunk, then emits the rows that are ready.
+    pub(super) async fn serve_signals(&mut self, log: &mut Log) -> Result<(), ConnectError> {
+        let (signals, mut database) = self.signals_with(&mut log.queries).await?;
+        signals.work(&mut database).await?;
+        let source = Source {
+            time_us: now_ns() / 1000,
+            snapshot: "incremental",
+            server_id: 0,
+            gtid: None,
+            file: log.assembler.file(),
+            pos: self.position.pos,
+            row: 0,
+            thread: None,
+            query: None,
+        };
+        while let Some(Row { layout, cells }) = self.signals.next_row() {
+            let table = &layout.events;
+            if let Some(place) = cells.iter().position(Option::is_none) {
+                let reason = "the value cannot be represented in an event";
+                self.signals.leave_out(&table.unread(&table.columns[place], reason));
+                continue;
+            }
+            let row = cells.into_iter().collect();
+            let source = self.sources.of_table(&source, table);
+            let event = table.events.event(Operation::Read, None, row, source, now_ns());
+            self.add(event, self.position.short());
+        }
+        Ok(())
+    }
+
+    /// Handles a rows event if it belongs to the signaling table.
+    pub(super) async fn take_signals(
+        &mut self,
+        log: &mut Log,
+        rows: &Rows,
+    ) -> Result<(), ConnectError> {
+        if self.config.cdc.signals.table.is_none() {
+            return Ok(());
+        }
+        let name = TableName::new(&rows.table.database, &rows.table.table);
+        if !self.config.is_signal_table(&name, &self.catalog) {
+            return Ok(());
+        }
+        let texts = match signal_rows(rows, self.catalog.table(&name).map(Arc::as_ref)) {
+            Ok(texts) => texts,
+            Err(error) => return self.skip_unreadable(ConnectError::connect(error.to_string())),
+        };
+        for row in texts {
+            match rows.change {
+                Change::Insert => {
+                    let (signals, mut database) = self.signals_with(&mut log.queries).await?;
+                    signals.inserted(&mut database, &row).await?;
+                }
+                Change::Delete => self.signals.deleted(&row),
+                Change::Update => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies a row change to the buffered chunk.
+    pub(super) fn follow_row(
+        &mut self,
+        table: &Table,
+        operation: Operation,
+        before: &Option<Vec<Value>>,
+        after: &Option<Vec<Value>>,
+    ) {
+        let schema = table.events.schema.as_str();
+        let name = table.events.name.as_str();
+        if !self.signals.holds(schema, name) {
+            return;
+        }
+        let cdc = &self.config.cdc;
+        let is_skipped = cdc.skips(operation) || (cdc.skips_unchanged && before == after);
+        let cells = |row: &Option<Vec<Value>>| -> Option<Vec<Cell>> {
+            Some(row.as_ref()?.iter().cloned().map(Some).collect())
+        };
+        let old = cells(before);
+        let new = cells(after);
+        let names = names(table);
+        self.signals.follow(&incremental::Change {
+            schema,
+            table: name,
+            names: &names,
+            old: old.as_deref(),
+            new: new.as_deref(),
+            has_event: !is_skipped,
+        });
+    }
+
+    /// Discards the buffered chunk of a table that was truncated or altered, so that it is read
+    /// again.
+    pub(super) fn follow_table(&mut self, name: &TableName) {
+        if self.signals.holds(&name.database, &name.table) {
+            self.signals.interrupt();
+        }
+    }
+
+    /// Calls `follow_table` for every table that a statement changed.
+    pub(super) fn follow_statement(&mut self, changes: &[SchemaChange]) {
+        for table in changes.iter().filter_map(|change| change.table.as_ref()) {
+            table.previous.iter().chain([&table.name]).for_each(|name| self.follow_table(name));
+        }
+    }
+
+    /// Returns the signal state and the database handle that it needs. The connection is opened on
+    /// first use.
+    async fn signals_with<'a>(
+        &'a mut self,
+        queries: &'a mut Option<Connection>,
+    ) -> Result<(&'a mut Signals, Queries<'a>), ConnectError> {
+        let connection = match queries.take() {
+            Some(connection) => connection,
+            None => {
+                let mut connection = self.connect().await?;
+                for sql in SESSION {
+                    connection
+                        .execute(sql)
+                        .await
+                        .map_err(failed("cannot set up the connection for signals"))?;
+                }
+                connection
+            }
+        };
+        let connection = queries.insert(connection);
+        let dialect = self.dialect();
+        let Reader { signals, config, sources, catalog, .. } = self;
+        Ok((signals, Queries { connection, config, sources, catalog, dialect }))
+    }
+}
+
+impl Queries<'_> {
+    async fn layout(&mut self, name: TableName) -> Result<Layout<Table>, Failure> {
+        if !self.config.has_table(&name) {
+            return Err(Failure::Refused("the table is excluded by the filters".to_owned()));
+        }
+        self.connection.execute("START TRANSACTION READ ONLY").await.map_err(failure)?;
+        let definition = match self.catalog.table(&name) {
+            Some(definition) => Arc::clone(definition),
+            None => self.current_definition(&name).await?,
+        };
+        let table = Table::new(self.config, self.sources, &name, &definition, None)
+            .map_err(|error| Failure::Refused(error.message))?;
+        let from = in_sql(&name);
+        let cells = table.expressions();
+        let probe = format!(
+            "SELECT {} FROM {from} LIMIT 0",
+            [&cells[..], &["1".to_owned()]].concat().join(", ")
+        );
+        match self.connection.query(&probe).await {
+            Ok(_) => {}
+            // The statement that changed the column is still to come in the binlog.
+            Err(error) if error.code() == NO_COLUMN => {
+                return Err(Failure::Later(error.to_string()));
+            }
+            Err(error) => return Err(failure(error)),
+        }
+        let names = names(&table);
+        let of_events = table.events.key_columns().into_iter().map(str::to_owned).collect();
+        let mut keys = [definition.key().to_vec(), of_events].into_iter();
+        let key = keys.find(|key| !key.is_empty() && key.iter().all(|name| names.contains(name)));
+        let columns = table
+            .columns
+            .iter()
+            .zip(cells)
+            .map(|(read, cell)| {
+                let column = &definition.columns[read.index];
+                Column { cell, is_required: !column.is_optional, order: order(column) }
+            })
+            .collect();
+        let key = key.unwrap_or_default();
+        Ok(Layout { from, names, columns, key, compares_rows: false, events: table })
+    }
+
+    /// Queries the definition of a table that the schema history omits or whose creation has not
+    /// been streamed yet.
+    async fn current_definition(&mut self, name: &TableName) -> Result<Arc<Definition>, Failure> {
+        let sql = server::creation(self.connection, name).await.map_err(failure)?;
+        let mut catalog = Catalog::default();
+        catalog.folds_case = self.catalog.folds_case;
+        catalog.apply(Statement::parse(&sql, &name.database, self.dialect), &sql);
+        let unknown = || Failure::Refused("its definition cannot be parsed".to_owned());
+        catalog.table(name).cloned().ok_or_else(unknown)
+    }
+}
+
+impl Database<Cell, Table> for Queries<'_> {
+    fn quoted(&self, name: &str) -> String {
+        quoted_name(name)
+    }
+
+    fn tables(&mut self) -> BoxFuture<'_, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            let all = server::tables(self.connection)
+                .await
+                .map_err(failed("cannot read the list of tables"))?;
+            let all = all.iter().map(|name| self.catalog.folded(name));
+            let read = all.filter(|name| self.config.has_table(name));
+            Ok(read.map(|name| (name.database, name.table)).collect())
+        })
+    }
+
+    fn query<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Texts>, Failure>> {
+        Box::pin(async move { self.connection.query(sql).await.map_err(failure) })
+    }
+
+    fn begin<'a>(
+        &'a mut self,
+        schema: &'a str,
+        table: &'a str,
+    ) -> BoxFuture<'a, Result<Layout<Table>, Failure>> {
+        Box::pin(self.layout(TableName::new(schema, table)))
+    }
+
+    fn rows<'a>(
+        &'a mut self,
+        sql: &'a str,
+        layout: &'a Layout<Table>,
+    ) -> BoxFuture<'a, Result<Vec<(Key, Vec<Cell>)>, Failure>> {
+        Box::pin(async move {
+            self.connection.select(sql).await.map_err(failure)?;
+            let mut rows = Vec::new();
+            while let Some(mut texts) = self.connection.next_row().await.map_err(failure)? {
+                let cells: Vec<Cell> = layout
+                    .events
+                    .columns
+                    .iter()
+                    .zip(&mut texts)
+                    .map(|(column, text)| {
+                        text.map_or(Some(Value::Null), |text| column.kind.of_text(text))
+                    })
+                    .collect();
+                let key = texts.flatten().map(|text| String::from_utf8_lossy(text).into_owned());
+                rows.push((key.collect::<Key>(), cells));
+            }
+            Ok(rows)
+        })
+    }
+
+    fn place(&mut self) -> BoxFuture<'_, Result<u64, Failure>> {
+        let reason = "it requires a signaling table, but signal.data.collection does not name one";
+        Box::pin(std::future::ready(Err(Failure::Refused(reason.to_owned()))))
+    }
+}
+
+fn names(table: &Table) -> Vec<String> {
+    table.columns.iter().map(|column| column.name.clone()).collect()
+}
+
+/// Decodes rows of the signaling table as strings. The table may be excluded by the filters and
+/// missing from the schema history.
+fn signal_rows(rows: &Rows, definition: Option<&Definition>) -> Result<Vec<Vec<Cell>>, MySqlError> {
+    let text = |(place, cell): (usize, &binlog::Value<'_>)| {
+        let charset = definition
+            .and_then(|known| known.columns.get(place)?.charset.as_deref())
+            .and_then(|name| Charset::named(name).ok())
+            .unwrap_or(Charset::Utf8);
+        Some(Value::String(match *cell {
+            binlog::Value::Bytes(bytes) => charset.decode(bytes).into_owned(),
+            binlog::Value::Json(binary) => json_text(binary).ok()?,
+            _ => return None,
+        }))
+    };
+    let mut images = rows.images();
+    let mut cells = Vec::new();
+    let mut texts = Vec::new();
+    while images.read(&mut cells)? {
+        texts.push(cells.iter().enumerate().map(text).collect());
+    }
+    Ok(texts)
+}
+
+/// Returns the SQL for using a column in a key. Comparisons must agree with `ORDER BY` and must not
+/// lose precision.
+fn order(column: &definition::Column) -> Option<Order> {
+    use DataType::{
+        Binary, Bit, Blob, Boolean, Char, Date, DateTime, Decimal, Enum, Inet4, Inet6, Integer,
+        Set, Text, Time, Timestamp, Uuid, VarBinary, VarChar, Year,
+    };
+    let name = quoted_name(&column.name);
+    let (text, literal): (String, fn(&str) -> String) = match column.stored_type() {
+        Boolean | Integer(_) | Decimal | Year => (name.clone(), number),
+        Bit | Enum | Set => (format!("{name} + 0"), number),
+        Binary | VarBinary | Blob => (format!("HEX({name})"), bytes),
+        Char | VarChar | Text | Date | Time | DateTime | Timestamp | Uuid | Inet4 | Inet6 => {
+            (name.clone(), quoted_text)
+        }
+        _ => return None,
+    };
+    Some(Order { name, text, literal })
+}
+
+/// Formats a numeric literal. The input is checked because it comes from an offset, which users can
+/// modify.
+fn number(text: &str) -> String {
+    if text.parse::<f64>().is_ok_and(f64::is_finite) { text.to_owned() } else { quoted_text(text) }
+}
+
+/// Formats hexadecimal digits as a binary literal.
+fn bytes(digits: &str) -> String {
+    format!("X'{}'", digits.replace(|digit: char| !digit.is_ascii_hexdigit(), ""))
+}
+
+fn failure(error: MySqlError) -> Failure {
+    match error.code() {
+        0 => Failure::Lost(error.into_connect("cannot read a chunk of an incremental snapshot")),
+        // Waiting for a missing table or column would block the other tables.
+        NO_COLUMN | NO_TABLE => Failure::Refused(error.to_string()),
+        _ if error.is_transient() => Failure::Later(error.to_string()),
+        _ => Failure::Refused(error.to_string()),
+    }
+}

@@ -1,0 +1,292 @@
+//! Source settings, with Debezium's names and defaults. Pure.
+
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{Properties, Settings};
+use ottla_connectors_cdc::config::CdcConfig;
+use ottla_connectors_cdc::filters::Names;
+use ottla_connectors_cdc::forms::{BinaryMode, DecimalMode, TimeMode};
+
+use super::catalog::{Catalog, SchemaChange};
+use super::definition::{TableName, is_same};
+use super::keys;
+use super::types::Modes;
+use crate::client::Server;
+
+/// The server's system databases.
+const BUILT_IN: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
+
+/// When to take a snapshot of the tables.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SnapshotMode {
+    /// On the first start.
+    Initial,
+    /// On the first start, without streaming changes afterward.
+    InitialOnly,
+    /// On every start.
+    Always,
+    /// On the first start, and whenever the binlog position or the schema history is lost.
+    WhenNeeded,
+    /// Reads only the table definitions.
+    NoData,
+    /// Reads the definitions that are missing from the schema history, and keeps the offset.
+    Recovery,
+    /// Never. The binlog is assumed to be complete and is read from its oldest file.
+    Never,
+}
+
+/// How long a snapshot blocks writers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Locking {
+    Minimal,
+    Extended,
+    None,
+}
+
+/// How to handle rows that cannot be converted to events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Handling {
+    Fail,
+    Warn,
+    Skip,
+}
+
+impl Handling {
+    fn of(settings: &Settings, key: &str) -> Handling {
+        match settings.text(key) {
+            Some("warn") => Handling::Warn,
+            Some("skip" | "ignore") => Handling::Skip,
+            _ => Handling::Fail,
+        }
+    }
+}
+
+/// The topic of the schema history, and the settings of its clients.
+#[derive(Clone)]
+pub struct HistoryConfig {
+    pub topic: String,
+    pub producer: Properties,
+    pub consumer: Properties,
+}
+
+/// Task settings.
+pub struct SourceConfig {
+    /// `mysql` or `mariadb`.
+    pub connector: &'static str,
+    pub server: Server,
+    pub cdc: CdcConfig,
+    /// `database.initial.statements`
+    pub first_statements: Vec<String>,
+    pub server_id: u32,
+    pub history: HistoryConfig,
+    keeps_only_tables: bool,
+    keeps_only_databases: bool,
+    ignores_built_in: bool,
+    pub has_schema_events: bool,
+    pub has_queries: bool,
+    pub snapshot_mode: SnapshotMode,
+    pub locking: Locking,
+    pub modes: Modes,
+    /// Patterns for the included and the excluded GTID sources.
+    sources: (Names, Names),
+    pub filters_rows_by_source: bool,
+    pub inconsistent: Handling,
+    pub unreadable: Handling,
+}
+
+impl SourceConfig {
+    /// Reads a connector's properties. `connector` is the connector name used in events.
+    ///
+    /// # Errors
+    /// A setting is invalid.
+    pub fn new(
+        properties: &Properties,
+        connector: &'static str,
+    ) -> Result<SourceConfig, ConnectError> {
+        let settings = keys::definition().parse(properties)?;
+        let names = |key: &str| Names::new(key, &settings.list(key).join(","));
+        Ok(SourceConfig {
+            connector,
+            server: server(&settings, properties)?,
+            cdc: CdcConfig::new(&settings, properties, "database")?,
+            first_statements: statements(&settings.string("database.initial.statements")),
+            server_id: settings.number("database.server.id").unwrap_or(1) as u32,
+            history: history(&settings, properties),
+            keeps_only_tables: settings.flag(keys::ONLY_TABLES),
+            keeps_only_databases: settings.flag(keys::ONLY_DATABASES),
+            ignores_built_in: settings.flag("table.ignore.builtin"),
+            has_schema_events: settings.flag("include.schema.changes"),
+            has_queries: settings.flag("include.query"),
+            snapshot_mode: match settings.string("snapshot.mode").as_str() {
+                "initial_only" => SnapshotMode::InitialOnly,
+                "always" => SnapshotMode::Always,
+                "when_needed" => SnapshotMode::WhenNeeded,
+                "no_data" | "schema_only" => SnapshotMode::NoData,
+                "recovery" | "schema_only_recovery" => SnapshotMode::Recovery,
+                "never" => SnapshotMode::Never,
+                _ => SnapshotMode::Initial,
+            },
+            locking: match settings.text(keys::LOCKING) {
+                Some("extended") => Locking::Extended,
+                Some("none") => Locking::None,
+                _ => Locking::Minimal,
+            },
+            modes: Modes {
+                decimal: DecimalMode::of(&settings),
+                time: TimeMode::of(&settings),
+                binary: BinaryMode::of(&settings),
+                is_unsigned_exact: settings.text("bigint.unsigned.handling.mode")
+                    == Some("precise"),
+            },
+            sources: (names("gtid.source.includes")?, names("gtid.source.excludes")?),
+            filters_rows_by_source: settings.flag("gtid.source.filter.dml.events"),
+            inconsistent: Handling::of(&settings, keys::INCONSISTENT),
+            unreadable: Handling::of(&settings, keys::UNREADABLE),
+        })
+    }
+
+    fn ignores(&self, database: &str) -> bool {
+        // `information_schema` and `performance_schema` never appear in the binlog.
+        let is_virtual = database.ends_with("_schema");
+        BUILT_IN.contains(&database) && (self.ignores_built_in || is_virtual)
+    }
+
+    /// Returns true if the table is captured.
+    pub fn has_table(&self, name: &TableName) -> bool {
+        !self.ignores(&name.database) && self.cdc.filter.has_table(&name.database, &name.table)
+    }
+
+    /// Returns true for the table of `signal.data.collection`.
+    pub fn is_signal_table(&self, name: &TableName, catalog: &Catalog) -> bool {
+        let matches =
+            |own: &str, other: &str| own == other || (catalog.folds_case && is_same(own, other));
+        let table = self.cdc.signals.table.as_ref();
+        table.is_some_and(|(database, table)| {
+            matches(table, &name.table) && matches(database, &name.database)
+        })
+    }
+
+    /// Returns true if the schema history stores this database's definitions.
+    pub fn keeps_database(&self, database: &str) -> bool {
+        let keeps_all = !self.keeps_only_databases && !self.keeps_only_tables;
+        !self.ignores(database) && (keeps_all || self.cdc.filter.has_schema(database))
+    }
+
+    /// Returns true if the schema history stores this table's definition. An uncaptured table may
+    /// be captured later, or be renamed to a captured name.
+    pub fn keeps_table(&self, name: &TableName) -> bool {
+        self.keeps_database(&name.database) && (!self.keeps_only_tables || self.has_table(name))
+    }
+
+    /// Returns true if the change belongs in the schema history.
+    pub fn keeps(&self, change: &SchemaChange) -> bool {
+        match &change.table {
+            Some(table) => {
+                table.previous.iter().chain([&table.name]).any(|name| self.keeps_table(name))
+            }
+            None => change.database.is_empty() || self.keeps_database(&change.database),
+        }
+    }
+
+    /// Returns true if transactions from this server UUID or domain are included.
+    pub fn has_source(&self, source: &str) -> bool {
+        let (include, exclude) = &self.sources;
+        (include.is_empty() || include.has(source)) && !exclude.has(source)
+    }
+}
+
+fn server(settings: &Settings, properties: &Properties) -> Result<Server, ConnectError> {
+    let port = settings
+        .number("database.port")
+        .and_then(|port| u16::try_from(port).ok())
+        .ok_or_else(|| ConnectError::config("database.port is not a port number"))?;
+    let host = settings.string("database.hostname");
+    let user = settings.string("database.user");
+    let mut server = Server::new(&host, port, &user, settings.secret("database.password"));
+    let timeout_ms = settings.number("connect.timeout.ms").unwrap_or(0).unsigned_abs();
+    server.connect_timeout = Duration::from_millis(timeout_ms);
+    for (key, value) in properties {
+        let own = key.strip_prefix("database.").filter(|name| name.starts_with("ssl."));
+        if let Some(name) = own.or_else(|| keys::driver_property(key)) {
+            server.set(name, value.trim())?;
+        }
+    }
+    Ok(server)
+}
+
+/// Splits statements at semicolons. A doubled semicolon is a literal semicolon.
+fn statements(text: &str) -> Vec<String> {
+    let text = text.replace(";;", "\0");
+    let statements = text.split(';').map(str::trim).filter(|sql| !sql.is_empty());
+    statements.map(|sql| sql.replace('\0', ";")).collect()
+}
+
+fn history(settings: &Settings, properties: &Properties) -> HistoryConfig {
+    let client = |prefix: &str| {
+        let mut client = Properties::from([
+            ("bootstrap.servers".to_owned(), settings.string(keys::HISTORY_SERVERS)),
+            ("client.id".to_owned(), format!("{}-schemahistory", settings.string("topic.prefix"))),
+        ]);
+        let own = |(key, value): (&String, &String)| {
+            Some((key.strip_prefix(prefix)?.to_owned(), value.clone()))
+        };
+        client.extend(properties.iter().filter_map(own));
+        client
+    };
+    let mut consumer = client(keys::HISTORY_CONSUMER);
+    consumer.insert("enable.auto.commit".to_owned(), "false".to_owned());
+    consumer.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
+    consumer.remove("group.id");
+    let topic = settings.string(keys::HISTORY_TOPIC);
+    HistoryConfig { topic, producer: client(keys::HISTORY_PRODUCER), consumer }
+}
+
+/// Settings for tests that open no connection.
+#[cfg(test)]
+pub fn config(more: &[(&str, &str)]) -> Result<SourceConfig, ConnectError> {
+    let base = [
+        ("database.hostname", "h"),
+        ("database.user", "u"),
+        ("database.server.id", "7"),
+        ("topic.prefix", "p"),
+        (keys::HISTORY_TOPIC, "t"),
+        (keys::HISTORY_SERVERS, "h:1"),
+    ];
+    let pairs =
+        base.iter().chain(more).map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+    SourceConfig::new(&pairs.collect(), "mysql")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_that_cannot_be_kept_are_refused() {
+        for (key, value) in [
+            ("database.server.id", "0"),
+            ("database.ssl.mode", "maybe"),
+            ("snapshot.mode", "custom"),
+            ("snapshot.locking.mode", "minimal_percona"),
+            ("time.precision.mode", "adaptive"),
+            ("schema.history.internal", "io.debezium.storage.file.history.FileSchemaHistory"),
+            ("gtid.source.includes", "a("),
+            ("converters", "boolean"),
+        ] {
+            assert!(config(&[(key, value)]).is_err(), "{key}={value}");
+        }
+    }
+
+    #[test]
+    fn definitions_are_kept_beyond_the_tables_that_are_read() {
+        let outcome = |only: &str| {
+            let config = config(&[("table.include.list", "d.t"), (only, "true")]).expect("valid");
+            let names = [("d", "t"), ("d", "u"), ("mysql", "user")];
+            let names = names.map(|(database, table)| TableName::new(database, table));
+            names.map(|name| (config.has_table(&name), config.keeps_table(&name)))
+        };
+        assert_eq!(outcome("other"), [(true, true), (false, true), (false, false)]);
+        assert_eq!(outcome(keys::ONLY_TABLES), [(true, true), (false, false), (false, false)]);
+    }
+}

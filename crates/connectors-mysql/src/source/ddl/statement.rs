@@ -1,0 +1,335 @@
+//! Classifies statements and extracts the tables they refer to. Pure.
+
+use super::table::{self, Clause};
+use super::tokens::{Cursor, Dialect, Token, tokens};
+use crate::source::definition::TableName;
+
+/// Columns of a MariaDB sequence, which is a table with one row.
+const SEQUENCE: &str = "next_not_cached_value BIGINT NOT NULL, minimum_value BIGINT NOT NULL, \
+    maximum_value BIGINT NOT NULL, start_value BIGINT NOT NULL, increment BIGINT NOT NULL, \
+    cache_size BIGINT UNSIGNED NOT NULL, cycle_option TINYINT(1) UNSIGNED NOT NULL, cycle_count BIGINT NOT NULL";
+
+/// Modifiers between `CREATE` or `ALTER` and the object type.
+const MODIFIERS: [&str; 4] = ["OR REPLACE", "ONLINE", "OFFLINE", "IGNORE"];
+
+/// Clauses of `ALTER TABLE` that add or remove rows without logging them.
+const UNLOGGED_ROWS: [&str; 9] = [
+    "TRUNCATE PARTITION",
+    "DROP PARTITION",
+    "EXCHANGE PARTITION",
+    "CONVERT PARTITION",
+    "CONVERT TABLE",
+    "DISCARD TABLESPACE",
+    "DISCARD PARTITION",
+    "IMPORT TABLESPACE",
+    "IMPORT PARTITION",
+];
+
+/// A parsed statement. If its clauses cannot be parsed, it holds the error instead.
+#[derive(Debug)]
+pub enum Statement {
+    Begin,
+    Commit,
+    Rollback,
+    Savepoint(String),
+    RollbackTo(String),
+    /// The outcomes of an XA transaction, with its XID in the form of the prepare event.
+    XaCommit(String),
+    XaRollback(String),
+    /// Row changes that were logged in statement format.
+    Rows,
+    Truncate(TableName),
+    /// `SET character_set_server`, the first statement in a schema history.
+    ServerCharset(String),
+    CreateDatabase {
+        name: String,
+        charset: Option<String>,
+        keeps: bool,
+    },
+    AlterDatabase {
+        name: String,
+        charset: Option<String>,
+    },
+    DropDatabase(String),
+    /// `keeps` means `IF NOT EXISTS`.
+    CreateTable {
+        name: TableName,
+        keeps: bool,
+        body: Body,
+    },
+    AlterTable {
+        name: TableName,
+        to: Option<TableName>,
+        clauses: Result<Vec<Clause>, String>,
+    },
+    /// An index that is not unique.
+    CreateIndex(TableName),
+    RenameTables(Vec<(TableName, TableName)>),
+    DropTables(Vec<TableName>),
+    Other,
+}
+
+/// Origin of a new table's definition.
+#[derive(Debug)]
+pub enum Body {
+    Like(TableName),
+    Clauses(Result<Vec<Clause>, String>),
+}
+
+/// A statement's tokens and its default database.
+struct Parser<'a> {
+    cursor: Cursor<'a>,
+    database: &'a str,
+}
+
+impl Statement {
+    /// Parses a statement whose default database is `database`.
+    pub fn parse(sql: &str, database: &str, dialect: Dialect) -> Statement {
+        match sql {
+            "BEGIN" => Statement::Begin,
+            _ => {
+                let tokens = tokens(sql, dialect);
+                let mut parser = Parser { cursor: Cursor(&tokens), database };
+                parser.statement().unwrap_or(Statement::Other)
+            }
+        }
+    }
+
+    /// Returns the tables whose rows the statement changes although the log has no row events for that.
+    pub fn tables_with_unlogged_rows(&self) -> Vec<&TableName> {
+        let Statement::AlterTable { name, clauses: Ok(clauses), .. } = self else {
+            return Vec::new();
+        };
+        match clauses.first() {
+            Some(Clause::UnloggedRows { other_table }) => {
+                [name].into_iter().chain(other_table).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
+
+impl Parser<'_> {
+    fn statement(&mut self) -> Option<Statement> {
+        let cursor = &mut self.cursor;
+        if cursor.eat("SET STATEMENT") {
+            while !cursor.eat("FOR") {
+                cursor.take()?;
+            }
+        }
+        Some(if cursor.eat("CREATE") {
+            self.create()?
+        } else if cursor.eat("ALTER") {
+            self.alter()?
+        } else if cursor.eat("DROP") {
+            self.removal()?
+        } else if cursor.eat_any(&["RENAME TABLE", "RENAME TABLES"]) {
+            cursor.eat("IF EXISTS");
+            let pair = |mut part: Parser<'_>| {
+                let from = part.table()?;
+                part.cursor.eat("TO");
+                Some((from, part.table()?))
+            };
+            Statement::RenameTables(self.parts().map(pair).collect::<Option<_>>()?)
+        } else if cursor.eat_any(&["TRUNCATE TABLE", "TRUNCATE"]) {
+            Statement::Truncate(self.table()?)
+        } else if cursor.eat("SET character_set_server") {
+            cursor.symbol('=');
+            Statement::ServerCharset(cursor.name()?.to_owned())
+        } else if cursor.eat_any(&["BEGIN", "XA START"]) {
+            Statement::Begin
+        } else if cursor.eat("SAVEPOINT") {
+            Statement::Savepoint(cursor.name()?.to_owned())
+        } else if cursor.eat("ROLLBACK TO") {
+            Statement::RollbackTo(cursor.name()?.to_owned())
+        } else if cursor.eat("ROLLBACK") {
+            Statement::Rollback
+        } else if cursor.eat("COMMIT") {
+            Statement::Commit
+        } else if cursor.eat("XA COMMIT") {
+            Statement::XaCommit(xid(cursor.0)?)
+        } else if cursor.eat("XA ROLLBACK") {
+            Statement::XaRollback(xid(cursor.0)?)
+        } else if cursor
+            .eat_any(&["INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD", "WITH", "SELECT", "DO"])
+        {
+            // A query is logged only if it calls a function that changes rows.
+            Statement::Rows
+        } else {
+            Statement::Other
+        })
+    }
+
+    fn create(&mut self) -> Option<Statement> {
+        let cursor = &mut self.cursor;
+        while cursor.eat_any(&MODIFIERS) {}
+        if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
+            let keeps = cursor.eat("IF NOT EXISTS");
+            let name = cursor.name()?.to_owned();
+            return Some(Statement::CreateDatabase {
+                name,
+                charset: cursor.charset_option(),
+                keeps,
+            });
+        }
+        let index = *cursor;
+        let is_unique = cursor.eat("UNIQUE");
+        if cursor.eat_any(&["INDEX", "FULLTEXT INDEX", "SPATIAL INDEX"]) {
+            let name = self.indexed()?;
+            if !is_unique {
+                return Some(Statement::CreateIndex(name));
+            }
+            let clauses = Ok(vec![Clause::AddKey(table::key(Cursor(&index.0[2..]), None))]);
+            return Some(Statement::AlterTable { name, to: None, clauses });
+        }
+        let is_sequence = cursor.eat("SEQUENCE");
+        if !is_sequence && !cursor.eat("TABLE") {
+            return None;
+        }
+        let keeps = cursor.eat("IF NOT EXISTS");
+        let name = self.table()?;
+        let body = if is_sequence {
+            Body::Clauses(table::parts(Cursor(&tokens(SEQUENCE, Dialect::default())), false))
+        } else {
+            self.body()?
+        };
+        Some(Statement::CreateTable { name, keeps, body })
+    }
+
+    fn body(&mut self) -> Option<Body> {
+        let group = self.cursor.group();
+        let mut inner = Parser { cursor: group.unwrap_or(self.cursor), database: self.database };
+        if inner.cursor.eat("LIKE") {
+            return inner.table().map(Body::Like);
+        }
+        let Some(group) = group else {
+            return Some(Body::Clauses(Err("the statement does not list the columns".to_owned())));
+        };
+        let charset = self.cursor.charset_option();
+        Some(Body::Clauses(table::parts(group, false).map(|mut clauses| {
+            clauses.extend(charset.map(|name| Clause::Charset { name, converts: false }));
+            clauses
+        })))
+    }
+
+    fn alter(&mut self) -> Option<Statement> {
+        let cursor = &mut self.cursor;
+        while cursor.eat_any(&MODIFIERS) {}
+        if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
+            let is_named = !cursor.is_at(&["DEFAULT", "CHARACTER", "CHARSET", "COLLATE"]);
+            let name = if is_named { cursor.name()? } else { self.database }.to_owned();
+            return Some(Statement::AlterDatabase { name, charset: cursor.charset_option() });
+        }
+        if !cursor.eat("TABLE") {
+            return None;
+        }
+        cursor.eat("IF EXISTS");
+        let name = self.table()?;
+        if self.cursor.is_at(&UNLOGGED_ROWS) {
+            let clauses = Ok(vec![Clause::UnloggedRows { other_table: self.other_table() }]);
+            return Some(Statement::AlterTable { name, to: None, clauses });
+        }
+        let mut to = None;
+        let mut clauses = Vec::new();
+        for mut part in self.parts() {
+            if !part.cursor.is_at(&["RENAME COLUMN", "RENAME INDEX", "RENAME KEY"])
+                && part.cursor.eat_any(&["RENAME TO", "RENAME AS", "RENAME"])
+            {
+                part.cursor.symbol('=');
+                to = part.table();
+            } else {
+                clauses.push(table::clause(part.cursor));
+            }
+        }
+        let clauses = clauses.into_iter().collect::<Result<Vec<_>, _>>().map(|all| all.concat());
+        Some(Statement::AlterTable { name, to, clauses })
+    }
+
+    fn removal(&mut self) -> Option<Statement> {
+        let cursor = &mut self.cursor;
+        if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
+            cursor.eat("IF EXISTS");
+            return Some(Statement::DropDatabase(cursor.name()?.to_owned()));
+        }
+        if cursor.eat("INDEX") {
+            cursor.eat("IF EXISTS");
+            let clauses = Ok(vec![Clause::DropKey(cursor.name()?.to_owned())]);
+            return Some(Statement::AlterTable { name: self.indexed()?, to: None, clauses });
+        }
+        if !cursor.eat_any(&["TABLE", "TABLES", "SEQUENCE"]) {
+            return None;
+        }
+        cursor.eat("IF EXISTS");
+        Some(Statement::DropTables(self.parts().filter_map(|mut part| part.table()).collect()))
+    }
+
+    /// Reads the table with which a partition is exchanged, or into or from which it is converted.
+    fn other_table(&mut self) -> Option<TableName> {
+        while !self.cursor.eat("TABLE") {
+            self.cursor.take()?;
+        }
+        self.table()
+    }
+
+    /// Parses the table name after `ON`.
+    fn indexed(&mut self) -> Option<TableName> {
+        while !self.cursor.eat("ON") {
+            self.cursor.take()?;
+        }
+        self.table()
+    }
+
+    /// Parses a table name and skips MariaDB's `WAIT` or `NOWAIT` option.
+    fn table(&mut self) -> Option<TableName> {
+        let cursor = &mut self.cursor;
+        let first = cursor.name()?;
+        let name = if cursor.symbol('.') {
+            TableName::new(first, cursor.name()?)
+        } else {
+            TableName::new(self.database, first)
+        };
+        if !cursor.eat("NOWAIT") && cursor.eat("WAIT") {
+            cursor.take();
+        }
+        Some(name)
+    }
+
+    fn parts(&self) -> impl Iterator<Item = Parser<'_>> {
+        self.cursor.parts().map(|cursor| Parser { cursor, database: self.database })
+    }
+}
+
+/// Reads an XID as the server logs it: `X'6162',X'',1`.
+fn xid(tokens: &[Token]) -> Option<String> {
+    let [_, Token::Text(global), _, _, Token::Text(branch), _, Token::Word(format), ..] = tokens
+    else {
+        return None;
+    };
+    // The prepare event has only 32 bits for the format.
+    let format = format.parse::<u64>().ok()? as i32;
+    Some(format!("X'{}',X'{}',{format}", global.to_ascii_lowercase(), branch.to_ascii_lowercase()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statements_that_change_rows_without_row_events_are_recognized() {
+        let parse = |sql| Statement::parse(sql, "d", Dialect::default());
+        for sql in ["SELECT `d`.`f`()", "WITH c AS (SELECT 1) DELETE FROM t", "DO f()"] {
+            assert!(matches!(parse(sql), Statement::Rows), "{sql}");
+        }
+        for (sql, expected) in [
+            ("ALTER TABLE t TRUNCATE PARTITION p0, p1", "d.t"),
+            ("ALTER TABLE t DROP PARTITION p0", "d.t"),
+            ("ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE e.u", "d.t e.u"),
+            ("ALTER TABLE t IMPORT TABLESPACE", "d.t"),
+            ("ALTER TABLE t ADD PARTITION (PARTITION p2 VALUES LESS THAN (9))", ""),
+        ] {
+            let tables: Vec<String> =
+                parse(sql).tables_with_unlogged_rows().iter().map(ToString::to_string).collect();
+            assert_eq!(tables.join(" "), expected, "{sql}");
+        }
+    }
+}

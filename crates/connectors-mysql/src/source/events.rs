@@ -1,0 +1,268 @@
+//! Converts rows to Debezium events and builds their `source` field. Pure.
+
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::{Schema, SchemaType, Value};
+use ottla_connectors_cdc::envelope::{Origin, source_schema};
+use ottla_connectors_cdc::events::{EventColumn, TableEvents};
+use ottla_connectors_cdc::forms::{optional, required};
+
+use super::config::SourceConfig;
+use super::definition::{Column, DataType, Definition, TableName};
+use super::labels;
+use super::types::Kind;
+use crate::binlog::{TableMap, Value as Cell};
+use crate::client::quoted_name;
+
+/// Class of the error for a column whose character set is not supported.
+pub const UNSUPPORTED_COLUMN: &str = "java.io.UnsupportedEncodingException";
+
+/// The position of an event in a snapshot or in the binlog.
+#[derive(Clone, Copy)]
+pub struct Source<'a> {
+    pub time_us: i64,
+    /// Marker for the row's position in a snapshot, or `false`.
+    pub snapshot: &'static str,
+    pub server_id: u32,
+    pub gtid: Option<&'a str>,
+    pub file: &'a str,
+    pub pos: u64,
+    /// Index of the row within its binlog event.
+    pub row: u64,
+    pub thread: Option<u32>,
+    pub query: Option<&'a str>,
+}
+
+/// Builds the `source` field.
+pub struct Sources {
+    connector: &'static str,
+    server: String,
+    pub schema: Arc<Schema>,
+}
+
+impl Sources {
+    pub fn new(config: &SourceConfig) -> Sources {
+        let own = vec![
+            optional("table", SchemaType::String),
+            required("server_id", SchemaType::Int64),
+            optional("gtid", SchemaType::String),
+            required("file", SchemaType::String),
+            required("pos", SchemaType::Int64),
+            required("row", SchemaType::Int32),
+            optional("thread", SchemaType::Int64),
+            optional("query", SchemaType::String),
+        ];
+        let schema = Arc::new(source_schema(config.connector, own));
+        Sources { connector: config.connector, server: config.cdc.name.clone(), schema }
+    }
+
+    /// Builds the `source` field for an event of `table`.
+    pub fn of_table(&self, source: &Source<'_>, table: &Table) -> Value {
+        self.value(source, &table.events.schema, Some(&table.events.name))
+    }
+
+    /// Builds the `source` field for any event.
+    pub fn value(&self, source: &Source<'_>, database: &str, table: Option<&str>) -> Value {
+        let text = |text: Option<&str>| text.map_or(Value::Null, |text| Value::String(text.into()));
+        let origin = Origin {
+            connector: self.connector,
+            server: &self.server,
+            time_us: source.time_us,
+            snapshot: source.snapshot,
+            database,
+            sequence: Value::Null,
+        };
+        let own = [
+            text(table),
+            Value::Int64(source.server_id.into()),
+            text(source.gtid),
+            text(Some(source.file)),
+            Value::Int64(source.pos.cast_signed()),
+            Value::Int32(source.row as i32),
+            source.thread.map_or(Value::Null, |thread| Value::Int64(thread.into())),
+            text(source.query),
+        ];
+        origin.source(&self.schema, own)
+    }
+}
+
+/// A column that appears in events.
+pub struct ReadColumn {
+    pub name: String,
+    /// Index among all columns of the table.
+    pub index: usize,
+    pub kind: Kind,
+}
+
+/// A table's event builder and column converters.
+pub struct Table {
+    pub events: TableEvents,
+    /// The columns, in the order of a row's values.
+    pub columns: Vec<ReadColumn>,
+    /// Labels that may have lost characters, by column index and label index. Empty if the log has the labels.
+    pub uncertain_labels: Vec<(usize, usize)>,
+}
+
+impl Table {
+    /// Creates the event builder for a table. `map` is the table map that precedes the rows, if
+    /// they come from the binlog.
+    ///
+    /// # Errors
+    /// A configured mask cannot be applied, or a column has an unsupported character set.
+    pub fn new(
+        config: &SourceConfig,
+        sources: &Sources,
+        name: &TableName,
+        definition: &Definition,
+        map: Option<&TableMap>,
+    ) -> Result<Table, ConnectError> {
+        let TableName { database, table } = name;
+        let names = definition.columns.iter().map(|column| column.name.as_str());
+        let key =
+            config.cdc.keys.of(database, table, names).unwrap_or_else(|| definition.key().to_vec());
+        let is_shown =
+            |column: &Column| config.cdc.filter.has_column(database, table, &column.name);
+        let all = definition.columns.iter().enumerate();
+        let (shown, hidden): (Vec<_>, Vec<_>) = all.partition(|(_, column)| is_shown(column));
+        let in_key = hidden.into_iter().filter(|(_, column)| key.contains(&column.name));
+        let mut columns = Vec::new();
+        let mut described = Vec::new();
+        for (index, column) in shown.into_iter().chain(in_key) {
+            let collation = map.and_then(|map| map.columns.get(index)?.collation);
+            let kind = Kind::new(column, collation, config.modes).map_err(|reason| {
+                let hint = "convert it to utf8mb4, or add it to column.exclude.list";
+                ConnectError::of_class(
+                    UNSUPPORTED_COLUMN,
+                    format!("column {name}.{}: {reason}; hint: {hint}", column.name),
+                )
+            })?;
+            let has_length = matches!(column.data_type, DataType::Char | DataType::VarChar);
+            described.push(EventColumn {
+                name: column.name.clone(),
+                schema: Arc::clone(&kind.schema),
+                length: column.length.filter(|_| has_length).map(|length| length as usize),
+                unsent: None,
+            });
+            columns.push(ReadColumn { name: column.name.clone(), index, kind });
+        }
+        let source = Arc::clone(&sources.schema);
+        let events = TableEvents::new(&config.cdc, database, table, described, &key, source)?;
+        let mut uncertain_labels = labels::uncertain(definition);
+        uncertain_labels.retain(|(index, _)| {
+            let logged = map.and_then(|map| map.columns.get(*index));
+            logged.is_some_and(|logged| logged.labels.is_empty())
+                && columns.iter().any(|column| column.index == *index)
+        });
+        Ok(Table { events, columns, uncertain_labels })
+    }
+
+    /// Returns the select expressions whose results [`of_texts`](Self::of_texts) parses.
+    pub fn expressions(&self) -> Vec<String> {
+        self.columns
+            .iter()
+            .map(|column| column.kind.expression(&quoted_name(&column.name)))
+            .collect()
+    }
+
+    /// Converts a row of a query result. Extra trailing values are not consumed.
+    ///
+    /// # Errors
+    /// A value cannot be represented in an event.
+    pub fn of_texts<'a>(
+        &self,
+        texts: impl Iterator<Item = Option<&'a [u8]>>,
+    ) -> Result<Vec<Value>, ConnectError> {
+        let mut values = Vec::with_capacity(self.columns.len());
+        for (column, text) in self.columns.iter().zip(texts) {
+            let value = text.map_or(Some(Value::Null), |text| column.kind.of_text(text));
+            values.push(value.ok_or_else(|| {
+                self.unread(column, "the value is not valid for the column's type")
+            })?);
+        }
+        match self.columns.get(values.len()) {
+            Some(column) => Err(self.unread(column, "the row has no value for this column")),
+            None => Ok(values),
+        }
+    }
+
+    /// Converts a binlog row, which has a cell for each table column.
+    ///
+    /// # Errors
+    /// A value is missing or cannot be represented in an event.
+    pub fn of_log(&self, cells: &[Cell<'_>]) -> Result<Vec<Value>, ConnectError> {
+        let mut values = Vec::with_capacity(self.columns.len());
+        for column in &self.columns {
+            let cell = cells.get(column.index).copied().unwrap_or(Cell::Absent);
+            let reason = || match cell {
+                Cell::Absent => {
+                    "the binary log lacks its value: a session used a binlog_row_image other \
+                     than FULL"
+                }
+                _ => {
+                    "the value does not match the column's definition; hint: to reload the \
+                     definitions, use snapshot.mode=recovery with a new \
+                     schema.history.internal.kafka.topic"
+                }
+            };
+            values.push(column.kind.of_log(cell).ok_or_else(|| self.unread(column, reason()))?);
+        }
+        Ok(values)
+    }
+
+    /// Returns the error for a value that cannot be converted.
+    pub fn unread(&self, column: &ReadColumn, reason: &str) -> ConnectError {
+        let TableEvents { schema, name, .. } = &self.events;
+        ConnectError::data(format!("column {schema}.{name}.{}: {reason}", column.name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connectors_cdc::envelope::Operation;
+
+    use super::super::catalog::Catalog;
+    use super::super::config::config;
+    use super::super::ddl::{Dialect, Statement};
+    use super::*;
+
+    /// Formats an event's key and row as Java does.
+    fn event(settings: &[(&str, &str)], columns: &str, texts: &[&str]) -> String {
+        let config = config(settings).expect("valid");
+        let sql = format!("CREATE TABLE t ({columns})");
+        let mut catalog = Catalog::default();
+        let name = TableName::new("d", "t");
+        catalog.apply(Statement::parse(&sql, "d", Dialect::default()), &sql);
+        let definition = catalog.table(&name).expect("a table");
+        let table =
+            Table::new(&config, &Sources::new(&config), &name, definition, None).expect("served");
+        let row = table.of_texts(texts.iter().map(|text| Some(text.as_bytes()))).expect("a row");
+        let event = table.events.event(Operation::Read, None, Some(row), Value::Null, 0);
+        let Value::Struct(value) = &event.value.value else { panic!("no envelope") };
+        format!("{} {}", event.key.value, value.values[1])
+    }
+
+    #[test]
+    fn columns_that_are_left_out_stay_in_the_key() {
+        let settings = [("column.exclude.list", "d.t.a"), ("column.mask.with.2.chars", "d.t.c")];
+        let columns = "a INT, b INT, c TEXT, PRIMARY KEY (a, b)";
+        assert_eq!(event(&settings, columns, &["2", "x", "1"]), "Struct{a=1,b=2} Struct{b=2,c=**}");
+    }
+
+    #[test]
+    fn settings_choose_the_forms_of_values() {
+        let columns =
+            "a BIGINT UNSIGNED, b DECIMAL(6,2) ZEROFILL, c BINARY(2), d TIME(1), e TIMESTAMP(2)";
+        let texts =
+            ["18446744073709551615", "0001.50", "a", "-00:00:01.5", "2024-02-29 01:02:03.4"];
+        let settings = [
+            ("bigint.unsigned.handling.mode", "precise"),
+            ("decimal.handling.mode", "string"),
+            ("binary.handling.mode", "hex"),
+        ];
+        assert_eq!(
+            event(&settings, columns, &texts),
+            "null Struct{a=18446744073709551615,b=1.50,c=6100,d=-1500000,e=2024-02-29T01:02:03.40Z}"
+        );
+    }
+}

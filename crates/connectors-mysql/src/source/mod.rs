@@ -1,0 +1,198 @@
+//! `BinlogSource`: captures MySQL and MariaDB tables and their binlog changes as Debezium events.
+//!
+//! By default, binlog rows carry no column names. The source therefore tracks the definitions of
+//! all tables, applies the DDL statements that it reads, and stores the results in a schema history
+//! topic. A schema change is written to that topic before any offset advances past it, so a restart
+//! can rebuild the definitions as of the committed offset.
+//!
+//! # Layout
+//! - `keys`, `config` (pure): settings, in addition to the shared CDC settings
+//! - `reader`: connections, batches, and the choice between snapshotting and streaming
+//! - `server`: queries for the server's settings, binlog position and tables
+//! - `snapshot`: the initial snapshot
+//! - `catch_up`: changes between an interrupted snapshot and the next snapshot
+//! - `stream`: streams the binary log
+//! - `resume`: resumes from an offset, including after a failover
+//! - `transaction` (pure): buffers events until their transaction ends
+//! - `reread`: fetches transactions that were not buffered
+//! - `changes`: rows and statements of committed transactions
+//! - `labels`: `ENUM` and `SET` labels that the server prints as `?`
+//! - `chunks`: signals and incremental snapshots
+//! - `history`: the schema history topic
+//! - `recorded` (pure): schema history records
+//! - `ddl`, `definition`, `catalog` (pure): DDL statements and the resulting table definitions
+//! - `table_map` (pure): checks a definition against the binlog's table map
+//! - `position`, `events`, `schema_events`, `types` (pure): offsets, events and their values
+
+pub(crate) mod catalog;
+mod catch_up;
+mod changes;
+mod chunks;
+mod config;
+pub(crate) mod ddl;
+mod definition;
+mod events;
+mod history;
+mod keys;
+mod labels;
+mod position;
+mod reader;
+mod recorded;
+mod reread;
+mod resume;
+mod schema_events;
+mod server;
+mod snapshot;
+mod stream;
+mod table_map;
+mod transaction;
+mod types;
+
+use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::json::Json;
+use ottla_connect_api::{
+    BoxFuture, ConnectError, Connector, RecordPlace, SourceConnector, SourceOffsets, SourceRecord,
+    SourceTask,
+};
+use ottla_connectors_cdc::signals::Lists;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use self::chunks::Signals;
+use self::config::SourceConfig;
+use self::position::Position;
+use self::reader::{Batch, Reader};
+
+/// Maximum number of batches queued for the worker.
+const BATCHES_MAX: usize = 1;
+
+/// Debezium's MySQL or MariaDB connector. They differ only in name: each supports both servers.
+#[derive(Clone, Copy, Debug)]
+pub struct BinlogSource {
+    class: &'static str,
+    task_class: &'static str,
+    /// Connector name used in events.
+    name: &'static str,
+}
+
+impl BinlogSource {
+    /// Debezium's `MySqlConnector`.
+    pub const MYSQL: BinlogSource = BinlogSource {
+        class: "io.debezium.connector.mysql.MySqlConnector",
+        task_class: "io.debezium.connector.mysql.MySqlConnectorTask",
+        name: "mysql",
+    };
+
+    /// Debezium's `MariaDbConnector`.
+    pub const MARIADB: BinlogSource = BinlogSource {
+        class: "io.debezium.connector.mariadb.MariaDbConnector",
+        task_class: "io.debezium.connector.mariadb.MariaDbConnectorTask",
+        name: "mariadb",
+    };
+}
+
+impl Connector for BinlogSource {
+    fn class(&self) -> &'static str {
+        self.class
+    }
+
+    fn task_class(&self) -> &'static str {
+        self.task_class
+    }
+
+    fn version(&self) -> &'static str {
+        ottla_connectors_common::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        keys::definition()
+    }
+
+    fn has_key(&self, name: &str) -> bool {
+        keys::is_open_key(name)
+    }
+
+    fn makes_clients(&self) -> bool {
+        true
+    }
+
+    fn task_configs(
+        &self,
+        config: &Properties,
+        _tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        // The binlog must be read sequentially, so there is only one task.
+        Ok(vec![config.clone()])
+    }
+}
+
+impl SourceConnector for BinlogSource {
+    fn start<'a>(
+        &'a self,
+        config: &'a Properties,
+        offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
+        Box::pin(async move {
+            let config = SourceConfig::new(config, self.name)?;
+            let partition = config.cdc.partition();
+            let offset = offsets.offset(&partition).filter(|offset| !offset.is_null());
+            let position = offset.as_ref().map(read_offset).transpose()?;
+            let signals = Signals::start(&config.cdc, offset.as_ref())?;
+            let lists = signals.lists();
+            let (sender, batches) = mpsc::channel(BATCHES_MAX);
+            let mut background = JoinSet::new();
+            background.spawn(Reader::new(config, position, signals, sender).run());
+            let task =
+                BinlogTask { partition, batches, passed: None, lists, _background: background };
+            Ok(Box::new(task) as Box<dyn SourceTask>)
+        })
+    }
+
+    fn exactly_once(&self, config: &Properties) -> Option<bool> {
+        // An interrupted initial snapshot starts over, as in Debezium. Without locks, a snapshot
+        // may already include later changes.
+        Some(config.get(keys::LOCKING).is_none_or(|mode| mode.trim() != "none"))
+    }
+
+    fn check_offset(&self, _partition: &Json, offset: &Json) -> Result<(), ConnectError> {
+        if offset.is_null() { Ok(()) } else { read_offset(offset).map(drop) }
+    }
+}
+
+fn read_offset(offset: &Json) -> Result<Position, ConnectError> {
+    let refusal = "Offset objects should either be null or contain the keys 'file' and 'pos', and valid 'gtids' if any";
+    Position::from_json(offset).ok_or_else(|| ConnectError::connect(refusal))
+}
+
+struct BinlogTask {
+    partition: Json,
+    batches: mpsc::Receiver<Result<Batch, ConnectError>>,
+    /// Offset reached after the last records were returned.
+    passed: Option<Json>,
+    lists: Lists,
+    /// Aborts the reader when the task is dropped.
+    _background: JoinSet<()>,
+}
+
+impl SourceTask for BinlogTask {
+    fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
+        Box::pin(async move {
+            let ended = || ConnectError::connect("the database reader stopped unexpectedly");
+            let Batch { records, passed } = self.batches.recv().await.ok_or_else(ended)??;
+            self.passed = passed;
+            Ok(records)
+        })
+    }
+
+    fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
+        self.passed.take().map(|offset| (Json::Null, offset)).into_iter().collect()
+    }
+
+    fn written_out(&self, _partition: Json, offset: Json) -> (Json, Json) {
+        (self.partition.clone(), position::written_out(self.lists.written_out(offset)))
+    }
+
+    fn acknowledged(&mut self, _partition: &Json, offset: &Json, _place: Option<&RecordPlace>) {
+        self.lists.acknowledged(offset);
+    }
+}

@@ -1,0 +1,290 @@
+//! Reads from a server for the lifetime of a task: first a snapshot, then the changes.
+//!
+//! The reader's position outlives its connections, so a new connection resumes where the previous
+//! one ended.
+
+use std::time::Duration;
+
+use ottla_connect_api::json::Json;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, SourceRecord};
+use ottla_connectors_cdc::attempts::{Attempts, SnapshotFailures, now_ns};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::catalog::{Catalog, SchemaChange};
+use super::chunks::Signals;
+use super::config::{SnapshotMode, SourceConfig};
+use super::ddl::Dialect;
+use super::events::{Source, Sources};
+use super::history::History;
+use super::labels::LabelLookups;
+use super::position::Position;
+use super::recorded;
+use super::schema_events::SchemaEvents;
+use super::server::{self, Facts};
+use crate::client::{Connection, failed};
+
+/// A batch is full once its rows reach this size.
+const BATCH_BYTES_MAX: usize = 4 << 20;
+/// Minimum interval between offset updates that carry no records.
+const PASS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Records for the worker.
+pub struct Batch {
+    pub records: Vec<SourceRecord>,
+    /// The offset reached, if the binlog has contained nothing for this connector since its last
+    /// record.
+    pub passed: Option<Json>,
+}
+
+/// Reads one server and tracks its progress.
+pub struct Reader {
+    pub(super) config: SourceConfig,
+    out: mpsc::Sender<Result<Batch, ConnectError>>,
+    pub(super) history: History,
+    pub(super) facts: Facts,
+    /// Definitions at `position`.
+    pub(super) catalog: Catalog,
+    pub(super) sources: Sources,
+    schema_events: SchemaEvents,
+    /// Position after everything read so far. Marked as a snapshot position until a snapshot has
+    /// completed.
+    pub(super) position: Position,
+    /// Position after the last batch, and the time that batch was sent.
+    handed: (Position, Instant),
+    batch: Vec<SourceRecord>,
+    pub(super) batch_bytes: usize,
+    has_snapshot: bool,
+    pub(super) snapshot_failures: SnapshotFailures,
+    /// Time since which the server has lacked transactions that were read.
+    pub(super) server_behind_since: Option<Instant>,
+    pub(super) label_lookups: LabelLookups,
+    pub(super) signals: Signals,
+}
+
+impl Reader {
+    /// A reader that continues after `position`.
+    pub fn new(
+        config: SourceConfig,
+        position: Option<Position>,
+        signals: Signals,
+        out: mpsc::Sender<Result<Batch, ConnectError>>,
+    ) -> Reader {
+        let position = position.unwrap_or(Position { is_copying: true, ..Position::default() });
+        let sources = Sources::new(&config);
+        Reader {
+            history: History::new(config.history.clone()),
+            schema_events: SchemaEvents::new(&config, &sources),
+            config,
+            out,
+            facts: Facts::default(),
+            catalog: Catalog::default(),
+            sources,
+            handed: (position.clone(), Instant::now()),
+            position,
+            batch: Vec::new(),
+            batch_bytes: 0,
+            has_snapshot: false,
+            snapshot_failures: SnapshotFailures::default(),
+            server_behind_since: None,
+            label_lookups: LabelLookups::default(),
+            signals,
+        }
+    }
+
+    /// Reads until the task stops or fails permanently.
+    pub async fn run(mut self) {
+        let mut attempts = Attempts::begin();
+        while let Err(error) = self.read().await {
+            // Flush first, so that a restart resumes at the failure without repeating earlier
+            // records.
+            self.hand_over_all().await;
+            if let Err(error) = attempts.pause(&self.config.cdc, error).await {
+                // The task may already have stopped.
+                let _ = self.out.send(Err(error)).await;
+                return;
+            }
+        }
+    }
+
+    /// Opens a connection.
+    pub(super) async fn connect(&self) -> Result<Connection, ConnectError> {
+        let server = &self.config.server;
+        let place = format!("cannot connect to {}:{}", server.host, server.port);
+        let mut queries = Connection::open(server).await.map_err(failed(&place))?;
+        server::configure_session(&mut queries).await.map_err(failed(&place))?;
+        for sql in &self.config.first_statements {
+            queries.query(sql).await.map_err(failed("cannot run database.initial.statements"))?;
+        }
+        Ok(queries)
+    }
+
+    async fn read(&mut self) -> Result<(), ConnectError> {
+        let mode = self.config.snapshot_mode;
+        let mut queries = self.connect().await?;
+        self.facts = server::facts(&mut queries).await?;
+        self.forget_definitions();
+        match mode {
+            SnapshotMode::Recovery if self.position.is_copying => {
+                return Err(ConnectError::config(
+                    "snapshot.mode=recovery needs an offset from after a completed snapshot, \
+                     but the connector has none",
+                ));
+            }
+            SnapshotMode::Never if self.position.is_copying => {
+                let oldest = server::oldest(&mut queries).await;
+                self.position = oldest.map_err(failed("cannot list the binary logs"))?;
+            }
+            _ if self.position.is_copying
+                || (mode == SnapshotMode::Always && !self.has_snapshot) =>
+            {
+                self.snapshot(&mut queries).await?;
+                self.has_snapshot = true;
+            }
+            SnapshotMode::InitialOnly => {}
+            _ => self.restore(&mut queries).await?,
+        }
+        if mode == SnapshotMode::InitialOnly {
+            queries.close().await;
+            tracing::info!(
+                connector = self.config.cdc.name,
+                "the snapshot is complete, and snapshot.mode disables streaming"
+            );
+            return std::future::pending().await;
+        }
+        self.stream(queries).await
+    }
+
+    pub(super) fn forget_definitions(&mut self) {
+        self.catalog = Catalog::default();
+        self.catalog.folds_case = self.facts.folds_case;
+    }
+
+    /// Loads the definitions as of the reader's position from the schema history. Returns false if
+    /// there are none.
+    pub(super) async fn replay(&mut self) -> Result<bool, ConnectError> {
+        self.forget_definitions();
+        let partition = self.config.cdc.partition();
+        let dialect = self.dialect();
+        let catalog = &mut self.catalog;
+        let position = &self.position;
+        let mut is_found = false;
+        self.history
+            .read(|record| {
+                is_found |= recorded::replay(catalog, record, &partition, position, dialect)
+            })
+            .await?;
+        Ok(is_found)
+    }
+
+    /// Restores the table definitions as of the offset.
+    async fn restore(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
+        let is_found = self.replay().await?;
+        match self.config.snapshot_mode {
+            _ if is_found => Ok(()),
+            SnapshotMode::Never => Ok(()),
+            SnapshotMode::Recovery => self.recover(queries).await,
+            _ => Err(self.lost(
+                &format!(
+                    "the schema history in topic {} is missing, or has nothing before the connector's offset",
+                    self.config.history.topic
+                ),
+                "set snapshot.mode=recovery if no table has been altered since, or \
+                 snapshot.mode=when_needed to take a new snapshot",
+            )),
+        }
+    }
+
+    /// Returns the error for a reader that cannot resume from its position. With `when_needed`, the
+    /// next attempt takes a new snapshot.
+    pub(super) fn lost(&mut self, reason: &str, hint: &str) -> ConnectError {
+        // The new snapshot is already in progress.
+        if self.position.is_copying {
+            return ConnectError::connect(reason);
+        }
+        if self.config.snapshot_mode == SnapshotMode::WhenNeeded {
+            self.position.is_copying = true;
+            return ConnectError::retriable(format!(
+                "{reason}: taking a new snapshot of all tables"
+            ));
+        }
+        ConnectError::connect(format!("{reason}; hint: {hint}"))
+    }
+
+    /// Returns the server's default SQL dialect.
+    pub(super) fn dialect(&self) -> Dialect {
+        Dialect { is_mariadb: self.facts.is_mariadb, ..Dialect::default() }
+    }
+
+    /// Writes schema changes to the history. This must happen before any offset advances past them.
+    pub(super) async fn record(
+        &mut self,
+        changes: &[SchemaChange],
+        position: &Position,
+    ) -> Result<(), ConnectError> {
+        let partition = self.config.cdc.partition();
+        let now_ms = now_ns() / 1_000_000;
+        let kept = changes.iter().filter(|change| self.config.keeps(change));
+        let records = kept
+            .map(|change| recorded::record(partition.clone(), position, change, now_ms))
+            .collect();
+        self.history.write(records).await
+    }
+
+    /// Adds a schema change event to the batch.
+    pub(super) fn announce(&mut self, change: &SchemaChange, source: &Source<'_>) {
+        if self.config.has_schema_events && self.config.keeps(change) {
+            let event =
+                self.schema_events.event(change, &self.sources, source, now_ns() / 1_000_000);
+            self.add(event, self.position.short());
+        }
+    }
+
+    /// Adds a record with a compact offset from which a reader can resume without losing data.
+    pub(super) fn add(&mut self, record: ConnectRecord, offset: Json) {
+        let offset = self.signals.stamp(offset);
+        self.batch.push(SourceRecord { record, partition: Json::Null, offset });
+    }
+
+    /// Returns true if the batch is full.
+    pub(super) fn is_full(&self) -> bool {
+        self.batch.len() >= self.config.cdc.batch_max || self.batch_bytes >= BATCH_BYTES_MAX
+    }
+
+    /// Returns when to advance the offset even without records, which is needed because the server
+    /// purges old binlogs.
+    pub(super) fn pass_time(&self) -> Option<Instant> {
+        let has_moved = self.handed.0 != self.position || self.signals.is_unsaved();
+        has_moved.then(|| self.handed.1 + PASS_INTERVAL)
+    }
+
+    /// Sends the batch, waiting while the worker is busy. Without records, periodically sends only
+    /// the offset.
+    pub(super) async fn hand_over(&mut self) {
+        if !self.batch.is_empty() || self.pass_time().is_some_and(|time| time <= Instant::now()) {
+            self.hand_over_all().await;
+        }
+    }
+
+    /// Sends the batch, or only the offset if it has advanced.
+    pub(super) async fn hand_over_all(&mut self) {
+        if self.batch.is_empty() && self.pass_time().is_none() {
+            return;
+        }
+        let mut passed = None;
+        let offset = self.signals.stamp(self.position.short());
+        match self.batch.last_mut() {
+            Some(last) => last.offset = offset,
+            None => passed = Some(offset),
+        }
+        let next = Vec::with_capacity(self.batch.len());
+        let records = std::mem::replace(&mut self.batch, next);
+        self.handed = (self.position.clone(), Instant::now());
+        self.batch_bytes = 0;
+        if self.out.send(Ok(Batch { records, passed })).await.is_err() {
+            // The task has stopped, and this reader is about to be aborted.
+            std::future::pending::<()>().await;
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Reads earlier parts of the binary log on a second connection, while the main connection waits.
+//!
+//! That is needed for a transaction that was too large to hold, and for an XA transaction that was prepared before the main
+//! connection's starting point: before a restart, a failover or the initial snapshot. The offset therefore needs no state for XA.
+
+use ottla_connect_api::ConnectError;
+
+use super::reader::Reader;
+use super::server::{self, FIRST_POS};
+use super::stream::{Log, SERVER_HEARTBEAT};
+use super::transaction::{Assembler, HELD_BYTES_MAX, Outcome, Prepared, Transaction};
+use crate::binlog::{Dump, Start, Stream};
+use crate::client::{Connection, failed};
+
+/// The server disconnects a replica when another connects with the same ID, except for this ID.
+const ANONYMOUS_SERVER_ID: u32 = 0;
+
+impl Reader {
+    /// Adds the events of a transaction whose items were released.
+    pub(super) async fn reread(
+        &mut self,
+        log: &mut Log,
+        transaction: &Transaction,
+    ) -> Result<(), ConnectError> {
+        let start = transaction.first.position().map_or(FIRST_POS, u64::from);
+        let mut stream = self.open_earlier(&transaction.file, start).await?;
+        let mut assembler = Assembler::new(self.dialect(), usize::MAX);
+        loop {
+            let event = stream.next().await.map_err(|error| self.interrupted(error))?;
+            let mut ended = assembler.push(&event, &self.config, &self.catalog);
+            let ended_transaction = ended.as_mut().map(|ended| &mut ended.transaction);
+            let Some(again) = ended_transaction.or(assembler.current()) else { continue };
+            if again.first != transaction.first || again.gtid != transaction.gtid {
+                return Err(ConnectError::retriable(format!(
+                    "the binary log now has a different transaction at {}:{start}",
+                    transaction.file
+                )));
+            }
+            let items = again.take_items().unwrap_or_default();
+            self.add_items(log, transaction, items).await?;
+            if ended.is_some() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Searches the log backwards, file by file, for the transaction that prepared what `commit` commits.
+    ///
+    /// Other prepared transactions are remembered on the way, so that one search serves all of them.
+    pub(super) async fn find_prepared(
+        &mut self,
+        log: &mut Log,
+        commit: &Transaction,
+        xid: &str,
+    ) -> Result<Option<Transaction>, ConnectError> {
+        tracing::info!(
+            connector = self.config.cdc.name,
+            xid,
+            "searching the binary log for the rows of an XA transaction that was prepared earlier"
+        );
+        let mut queries = self.connect_to_same_server().await?;
+        let files = server::log_files(&mut queries).await;
+        queries.close().await;
+        let files = files.map_err(failed("cannot list the binary logs"))?;
+        for file in files.iter().rev().skip_while(|file| **file != commit.file) {
+            log.prepared.add_earlier(self.prepared_in(file, commit).await?);
+            if let Some(prepared) = log.prepared.remove(xid) {
+                return Ok(Some(prepared));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the transactions that a file prepares and does not complete before its end, or before `limit`.
+    async fn prepared_in(
+        &mut self,
+        file: &str,
+        limit: &Transaction,
+    ) -> Result<Prepared, ConnectError> {
+        let mut stream = self.open_earlier(file, FIRST_POS).await?;
+        let mut assembler = Assembler::new(self.dialect(), HELD_BYTES_MAX);
+        let mut prepared = Prepared::default();
+        loop {
+            let event = stream.next().await.map_err(|error| self.interrupted(error))?;
+            let ended = assembler.push(&event, &self.config, &self.catalog);
+            // The server names the file in its first event.
+            if assembler.file() != file || (file == limit.file && event.header == limit.first) {
+                return Ok(prepared);
+            }
+            let Some(ended) = ended else { continue };
+            match ended.outcome {
+                Outcome::Final => {}
+                Outcome::Prepare(xid) => prepared.insert(xid, ended.transaction),
+                Outcome::CommitPrepared(xid) | Outcome::RollBackPrepared(xid) => {
+                    prepared.remove(&xid);
+                }
+            }
+        }
+    }
+
+    async fn open_earlier(&mut self, file: &str, position: u64) -> Result<Stream, ConnectError> {
+        let dump = Dump {
+            server_id: ANONYMOUS_SERVER_ID,
+            start: Start::Position { file: file.to_owned(), position },
+            heartbeat: SERVER_HEARTBEAT,
+            wants_statements: self.config.has_queries,
+        };
+        let connection = self.connect_to_same_server().await?;
+        Stream::open(connection, &dump).await.map_err(|error| self.interrupted(error))
+    }
+
+    /// Opens a connection to the server that is being read. File names and positions mean nothing on another server.
+    pub(super) async fn connect_to_same_server(&self) -> Result<Connection, ConnectError> {
+        let mut queries = self.connect().await?;
+        if server::facts(&mut queries).await?.identity != self.facts.identity {
+            return Err(ConnectError::retriable("database.hostname now points to another server"));
+        }
+        Ok(queries)
+    }
+}

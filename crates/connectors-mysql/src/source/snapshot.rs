@@ -1,0 +1,312 @@
+//! The initial snapshot: reads all tables as of one point in time, from which streaming then
+//! starts.
+
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::Value;
+use ottla_connectors_cdc::attempts::now_ns;
+use ottla_connectors_cdc::envelope::{Boundary, Operation, snapshot_marker};
+
+use super::catalog::{SchemaChange, in_sql};
+use super::config::{Locking, SnapshotMode};
+use super::ddl::Statement;
+use super::definition::TableName;
+use super::events::{Source, Table};
+use super::position::{self, Position};
+use super::reader::Reader;
+use super::server;
+use crate::client::{Connection, MySqlError, failed, quoted_name};
+
+/// Error codes for missing privileges.
+const DENIED: [u16; 4] = [1044, 1045, 1142, 1227];
+
+/// A row that is held back because its snapshot marker depends on the next row.
+struct Waiting {
+    table: Arc<Table>,
+    row: Vec<Value>,
+    /// Whether the row is the first of its table, and of the whole snapshot.
+    is_first: Boundary,
+}
+
+impl Reader {
+    /// Reads the definitions of all tables and, unless the mode says otherwise, their rows.
+    pub(super) async fn snapshot(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
+        let begin_failed = || failed("cannot begin a consistent snapshot");
+        // Lock on a separate connection, because starting a transaction releases the connection's
+        // table locks.
+        let mut locks = self.lock(queries).await?;
+        let mut position =
+            server::begin_snapshot(queries, &self.facts).await.map_err(begin_failed())?;
+        let (tables, statements) = self.definitions(queries).await?;
+        self.hold_definitions(queries, &tables).await?;
+        if let Some(locks) = locks.take_if(|_| self.config.locking == Locking::Minimal) {
+            locks.close().await;
+        }
+        if self.facts.is_mariadb {
+            position.gtids = server::gtids_at(queries, &position).await.map_err(begin_failed())?;
+        }
+        if self.config.snapshot_mode != SnapshotMode::InitialOnly {
+            self.catch_up(&position).await?;
+            self.forget_definitions();
+        }
+        let Position { file, pos, .. } = &position;
+        tracing::info!(
+            connector = self.config.cdc.name,
+            file,
+            pos,
+            "initial snapshot: copy of all tables begins"
+        );
+        let mut changes = self.follow(statements);
+        self.correct_snapshot_labels(queries, &mut changes).await?;
+        self.record(&changes, &position).await?;
+        self.position = position.clone();
+        let source = source(&position);
+        for change in &changes {
+            self.announce(change, &source);
+            if self.is_full() {
+                self.hand_over().await;
+            }
+        }
+        if self.config.snapshot_mode != SnapshotMode::NoData {
+            let copied = self.copy(queries, &tables, &position).await;
+            self.snapshot_failures.check(copied)?;
+        }
+        self.position.is_copying = false;
+        drop(locks);
+        self.hand_over_all().await;
+        tracing::info!(connector = self.config.cdc.name, "initial snapshot completed");
+        queries.execute("COMMIT").await.map(drop).map_err(failed("cannot finish the snapshot"))
+    }
+
+    /// Rebuilds a lost schema history, assuming that the current definitions also applied at the
+    /// offset.
+    pub(super) async fn recover(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
+        let (_, statements) = self.definitions(queries).await?;
+        let changes = self.follow(statements);
+        self.record_recovered(&changes).await?;
+        tracing::info!(
+            connector = self.config.cdc.name,
+            "schema history recovered from the server's tables"
+        );
+        Ok(())
+    }
+
+    /// Writes definitions to the schema history that apply from the current position onward.
+    pub(super) async fn record_recovered(
+        &mut self,
+        changes: &[SchemaChange],
+    ) -> Result<(), ConnectError> {
+        let position = Position { is_copying: true, ..self.position.transaction_start() };
+        self.record(changes, &position).await
+    }
+
+    /// Returns a connection that blocks writes to all tables or, if the global lock is denied, to
+    /// the captured tables.
+    async fn lock(&self, queries: &mut Connection) -> Result<Option<Connection>, ConnectError> {
+        if self.config.locking == Locking::None {
+            return Ok(None);
+        }
+        let action = "cannot lock the tables (snapshot.locking.mode=none disables locking)";
+        let mut locks = self.connect().await?;
+        let timeout_secs = self.config.cdc.lock_timeout.as_secs().max(1);
+        let sql = format!("SET SESSION lock_wait_timeout = {timeout_secs}");
+        locks.execute(&sql).await.map_err(failed(action))?;
+        match locks.execute("FLUSH TABLES WITH READ LOCK").await {
+            Err(error) if DENIED.contains(&error.code()) => {}
+            locked => return locked.map(|_| Some(locks)).map_err(failed(action)),
+        }
+        let tables = server::tables(queries).await.map_err(failed(action))?;
+        let tables: Vec<String> = tables
+            .iter()
+            .filter(|name| self.config.has_table(name))
+            .map(|name| format!("{} READ", in_sql(name)))
+            .collect();
+        if !tables.is_empty() {
+            let sql = format!("LOCK TABLES {}", tables.join(", "));
+            locks.execute(&sql).await.map_err(failed(action))?;
+        }
+        Ok(Some(locks))
+    }
+
+    /// Takes a metadata lock on each table to copy, which lasts until the snapshot's transaction ends.
+    ///
+    /// Without it, an online schema change could rename its shadow table to the name of a table that is still to be copied. The
+    /// snapshot would then read the shadow table as it was at the start, only partly filled.
+    async fn hold_definitions(
+        &self,
+        queries: &mut Connection,
+        tables: &[TableName],
+    ) -> Result<(), ConnectError> {
+        if self.config.snapshot_mode == SnapshotMode::NoData {
+            return Ok(());
+        }
+        // These locks queue up after a schema change, which may itself wait for the connector's table locks.
+        let timeout = self.config.cdc.lock_timeout.as_secs().max(1);
+        let set_timeout = format!("SET SESSION lock_wait_timeout = {timeout}");
+        queries.execute(&set_timeout).await.map_err(failed("cannot lock the tables"))?;
+        for name in tables.iter().filter(|name| self.is_copied(name)) {
+            let opened = queries.query(&format!("SELECT 1 FROM {} LIMIT 0", in_sql(name))).await;
+            opened.map_err(failed(&format!("cannot read table {name}")))?;
+        }
+        Ok(())
+    }
+
+    /// Returns false for a table that `snapshot.include.collection.list` excludes.
+    fn is_copied(&self, name: &TableName) -> bool {
+        let included = &self.config.cdc.snapshot_tables;
+        included.is_empty() || included.has(&name.to_string())
+    }
+
+    /// Returns the captured tables, and the statements that recreate all definitions as Debezium
+    /// writes them, each with its database.
+    async fn definitions(
+        &self,
+        queries: &mut Connection,
+    ) -> Result<(Vec<TableName>, Vec<(String, String)>), ConnectError> {
+        let list_failed = || failed("cannot list the tables");
+        let databases = server::databases(queries).await.map_err(list_failed())?;
+        let mut tables = server::tables(queries).await.map_err(list_failed())?;
+        let idle =
+            self.config.cdc.filter.idle(tables.iter().map(|name| (&*name.database, &*name.table)));
+        if !idle.is_empty() {
+            tracing::warn!(
+                connector = self.config.cdc.name,
+                "the server has no table for {}: nothing is captured until a matching table is \
+                 created",
+                idle.join(" and ")
+            );
+        }
+        tables.retain(|name| self.config.keeps_table(name));
+        let server::Facts { charset, collation, .. } = &self.facts;
+        let first = format!("SET character_set_server={charset}, collation_server={collation}");
+        let mut statements = vec![(String::new(), first)];
+        let removal = |name: &TableName| format!("DROP TABLE IF EXISTS {}", in_sql(name));
+        statements.extend(tables.iter().map(|name| (name.database.clone(), removal(name))));
+        for (database, [charset, collation]) in databases {
+            let name = quoted_name(&database);
+            let mut own = vec![
+                format!("DROP DATABASE IF EXISTS {name}"),
+                format!("CREATE DATABASE {name} CHARSET {charset} COLLATE {collation}"),
+                format!("USE {name}"),
+            ];
+            for table in tables.iter().filter(|table| table.database == database) {
+                match server::creation(queries, table).await {
+                    Ok(creation) => own.push(creation),
+                    Err(MySqlError::Server { .. }) if !self.config.has_table(table) => {}
+                    Err(error) => {
+                        return Err(error.into_connect(&format!("cannot read table {table}")));
+                    }
+                }
+            }
+            statements.extend(own.into_iter().map(|sql| (database.clone(), sql)));
+        }
+        tables.retain(|name| self.config.has_table(name));
+        self.config.cdc.check_count(tables.len())?;
+        Ok((tables, statements))
+    }
+
+    /// Applies statements that the reader generated itself to the catalog.
+    pub(super) fn follow(&mut self, statements: Vec<(String, String)>) -> Vec<SchemaChange> {
+        let dialect = self.dialect();
+        let changes =
+            |(database, sql): (String, String)| match Statement::parse(&sql, &database, dialect) {
+                Statement::Other => vec![SchemaChange::of_database(&database, &sql)],
+                statement => self.catalog.apply(statement, &sql),
+            };
+        statements.into_iter().flat_map(changes).collect()
+    }
+
+    async fn copy(
+        &mut self,
+        queries: &mut Connection,
+        tables: &[TableName],
+        position: &Position,
+    ) -> Result<(), ConnectError> {
+        let head = position.head();
+        let source = source(position);
+        let mut waiting: Option<Waiting> = None;
+        for name in tables {
+            let Some(table) = self.select(queries, name).await? else { continue };
+            let mut is_first = true;
+            let unread =
+                |error: MySqlError| error.into_connect(&format!("cannot read table {name}"));
+            while let Some(texts) = queries.next_row().await.map_err(unread)? {
+                let texts = texts.inspect(|text| self.batch_bytes += text.map_or(0, <[u8]>::len));
+                let row = table.of_texts(texts)?;
+                let next = Waiting {
+                    table: Arc::clone(&table),
+                    row,
+                    is_first: Boundary { in_table: is_first, in_snapshot: waiting.is_none() },
+                };
+                if let Some(ready) = waiting.replace(next) {
+                    let is_last = Boundary { in_table: is_first, in_snapshot: false };
+                    self.add_copied(ready, is_last, &head, source);
+                }
+                is_first = false;
+                if self.is_full() {
+                    self.hand_over().await;
+                }
+            }
+        }
+        if let Some(last) = waiting {
+            self.add_copied(last, Boundary { in_table: true, in_snapshot: true }, &head, source);
+        }
+        Ok(())
+    }
+
+    /// Starts the query for a table's rows. Returns `None` if the snapshot excludes the table.
+    async fn select(
+        &self,
+        queries: &mut Connection,
+        name: &TableName,
+    ) -> Result<Option<Arc<Table>>, ConnectError> {
+        if !self.is_copied(name) {
+            return Ok(None);
+        }
+        let action = format!("cannot read table {name}");
+        let unknown = || {
+            ConnectError::connect(format!(
+                "{action}: its definition cannot be parsed; see the worker's log"
+            ))
+        };
+        let definition = self.catalog.table(name).ok_or_else(unknown)?;
+        let folded = self.catalog.folded(name);
+        let table = Table::new(&self.config, &self.sources, &folded, definition, None)?;
+        let own = self.config.cdc.selects.get(&name.to_string());
+        let rows = own.map_or_else(|| in_sql(name), |select| format!("({select}\n) AS selected"));
+        let mut expressions = table.expressions();
+        expressions.extend(expressions.is_empty().then(|| "1".to_owned()));
+        match queries.select(&format!("SELECT {} FROM {rows}", expressions.join(", "))).await {
+            Ok(_) => Ok(Some(Arc::new(table))),
+            // Retrying does not help if the user's statement refers to a missing column or table.
+            Err(error) if own.is_some() && error.state().starts_with("42") => {
+                Err(ConnectError::config(format!("{action} with its custom SELECT: {error}")))
+            }
+            Err(error) => Err(error.into_connect(&action)),
+        }
+    }
+
+    fn add_copied(&mut self, waiting: Waiting, is_last: Boundary, head: &str, source: Source<'_>) {
+        let Waiting { table, row, is_first } = waiting;
+        let source = Source { snapshot: snapshot_marker(is_first, is_last), ..source };
+        let source = self.sources.of_table(&source, &table);
+        let event = table.events.event(Operation::Read, None, Some(row), source, now_ns());
+        self.add(event, position::short(head, 0, 0));
+    }
+}
+
+/// Returns the source metadata for snapshot events.
+fn source(position: &Position) -> Source<'_> {
+    Source {
+        time_us: position.seconds * 1_000_000,
+        snapshot: "true",
+        server_id: 0,
+        gtid: None,
+        file: &position.file,
+        pos: position.pos,
+        row: 0,
+        thread: None,
+        query: None,
+    }
+}

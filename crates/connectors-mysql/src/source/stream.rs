@@ -1,0 +1,196 @@
+//! Streams the binary log and advances the reader's position with each transaction.
+
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connectors_cdc::attempts::now_ns;
+use ottla_connectors_cdc::envelope::heartbeat;
+use tokio::time::{Instant, sleep_until};
+
+use super::changes::Tables;
+use super::ddl::Dialect;
+use super::reader::Reader;
+use super::transaction::{Assembler, Ended, HELD_BYTES_MAX, Outcome, Prepared, Transaction};
+use crate::binlog::{Body, Dump, Event, Stream};
+use crate::client::{Connection, failed};
+
+/// Interval at which an idle server sends heartbeats.
+pub const SERVER_HEARTBEAT: Duration = Duration::from_secs(10);
+
+/// State that belongs to one connection to the binary log.
+pub struct Log {
+    pub assembler: Assembler,
+    pub prepared: Prepared,
+    pub tables: Tables,
+    /// Text of the statement that caused the rows that are being converted.
+    pub annotation: Option<String>,
+    /// Connection for handling signals, opened on first use.
+    pub queries: Option<Connection>,
+}
+
+impl Log {
+    pub fn new(dialect: Dialect) -> Log {
+        Log {
+            assembler: Assembler::new(dialect, HELD_BYTES_MAX),
+            prepared: Prepared::default(),
+            tables: Tables::new(),
+            annotation: None,
+            queries: None,
+        }
+    }
+}
+
+impl Reader {
+    /// Reads changes until the connection ends.
+    pub(super) async fn stream(&mut self, queries: Connection) -> Result<(), ConnectError> {
+        let mut stream = self.open(queries).await?;
+        let mut log = Log::new(self.dialect());
+        self.signals.interrupt();
+        let interval = self.config.cdc.heartbeat_interval;
+        let mut next_beat = interval.map(|time| Instant::now() + time);
+        loop {
+            while let Some(event) = stream.buffered().map_err(|error| self.interrupted(error))? {
+                self.apply(&mut log, event).await?;
+            }
+            if next_beat.is_some_and(|time| time <= Instant::now()) {
+                self.beat().await;
+                next_beat = interval.map(|time| Instant::now() + time);
+            }
+            self.hand_over().await;
+            let idle = Instant::now() + SERVER_HEARTBEAT;
+            let wake = next_beat.into_iter().chain(self.pass_time()).fold(idle, Instant::min);
+            let event = tokio::select! {
+                biased;
+                event = stream.next() => event.map_err(|error| self.interrupted(error))?,
+                () = sleep_until(wake) => continue,
+                () = self.signals.due(), if log.assembler.is_idle() => {
+                    self.serve_signals(&mut log).await?;
+                    continue;
+                }
+            };
+            self.apply(&mut log, event).await?;
+        }
+    }
+
+    /// Requests the binlog from the reader's position onward.
+    pub(super) async fn open(&mut self, mut queries: Connection) -> Result<Stream, ConnectError> {
+        self.catalog.server_charset = Some(self.facts.charset.clone());
+        let dump = Dump {
+            server_id: self.config.server_id,
+            start: self.start(&mut queries).await?,
+            heartbeat: SERVER_HEARTBEAT,
+            wants_statements: self.config.has_queries,
+        };
+        let stream = Stream::open(queries, &dump).await.map_err(|error| self.interrupted(error))?;
+        tracing::info!(connector = self.config.cdc.name, from = %self.position.to_json(), "reading changes");
+        Ok(stream)
+    }
+
+    /// Adds a heartbeat record and runs `heartbeat.action.query`.
+    async fn beat(&mut self) {
+        if let Some(sql) = &self.config.cdc.heartbeat_query {
+            let run = async {
+                let mut queries = self.connect().await?;
+                let outcome = queries.query(sql).await;
+                queries.close().await;
+                outcome.map(drop).map_err(failed("the server rejected the statement"))
+            };
+            if let Err(error) = run.await {
+                tracing::warn!(connector = self.config.cdc.name, %error, "heartbeat.action.query failed");
+            }
+        }
+        let cdc = &self.config.cdc;
+        let beat = heartbeat(&cdc.heartbeat_topic, &cdc.name, now_ns() / 1_000_000);
+        self.add(beat, self.position.short());
+    }
+
+    pub(super) async fn apply(&mut self, log: &mut Log, event: Event) -> Result<(), ConnectError> {
+        if let Some(ended) = log.assembler.push(&event, &self.config, &self.catalog) {
+            self.complete(log, ended).await?;
+        }
+        let is_idle = log.assembler.is_idle();
+        match event.body {
+            // An offset inside a transaction identifies that transaction by its file and position.
+            Body::Rotate { file, position }
+                if !self.position.is_inside() && self.position.is_before(&file, position) =>
+            {
+                self.position.file = file;
+                self.position.pos = position;
+            }
+            // At the start of a file, a reader that had only a file position learns all preceding
+            // GTIDs.
+            Body::PreviousGtids(gtids) if self.facts.has_gtids => {
+                self.position.gtids.get_or_insert(gtids);
+            }
+            Body::Rows(_) if is_idle => {
+                let offset = self.position.to_json();
+                return Err(ConnectError::connect(format!(
+                    "the offset {offset} is within a transaction"
+                )));
+            }
+            Body::Unreadable(reason) if is_idle => {
+                self.skip_unreadable(ConnectError::connect(reason))?
+            }
+            Body::Incident(text) => {
+                return Err(self.position_lost(&format!(
+                    "it contains an incident event, so some changes were not logged ({text})"
+                )));
+            }
+            Body::Heartbeat { .. } => return Ok(()),
+            _ => {}
+        }
+        if is_idle && !self.position.is_copying && self.signals.is_due() {
+            self.serve_signals(log).await?;
+        }
+        if self.is_full() {
+            self.hand_over().await;
+        }
+        Ok(())
+    }
+
+    /// Adds the events for a transaction's committed changes, and moves the position past the
+    /// transaction.
+    async fn complete(&mut self, log: &mut Log, ended: Ended) -> Result<(), ConnectError> {
+        let Ended { transaction, outcome, end_pos } = ended;
+        self.enter(&transaction)?;
+        match outcome {
+            Outcome::Final => self.add_transaction(log, transaction).await?,
+            Outcome::Prepare(xid) => log.prepared.insert(xid, transaction),
+            Outcome::CommitPrepared(xid) => self.commit_prepared(log, &transaction, &xid).await?,
+            Outcome::RollBackPrepared(xid) => _ = log.prepared.remove(&xid),
+        }
+        self.position.leave_transaction(end_pos);
+        Ok(())
+    }
+
+    async fn commit_prepared(
+        &mut self,
+        log: &mut Log,
+        commit: &Transaction,
+        xid: &str,
+    ) -> Result<(), ConnectError> {
+        let prepared = match log.prepared.remove(xid) {
+            None if commit.is_excluded => return Ok(()),
+            None => self.find_prepared(log, commit, xid).await?,
+            held => held,
+        };
+        match prepared {
+            Some(prepared) => self.add_transaction(log, prepared).await,
+            None => self.skip_unreadable(ConnectError::connect(format!(
+                "XA transaction {xid} was committed, but the server no longer has the binary log with its rows"
+            ))),
+        }
+    }
+
+    async fn add_transaction(
+        &mut self,
+        log: &mut Log,
+        mut transaction: Transaction,
+    ) -> Result<(), ConnectError> {
+        log.annotation = None;
+        match transaction.take_items() {
+            Some(items) => self.add_items(log, &transaction, items).await,
+            None => self.reread(log, &transaction).await,
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Converts binlog cells to values.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_connect_api::data::calendar::DateTime;
+use ottla_connect_api::data::{Decimal, SchemaType, Struct, Value, long_decimal};
+use ottla_connectors_cdc::forms::DecimalMode;
+
+use super::{Form, Kind};
+use crate::binlog::{Value as Cell, json_text, patched_json_text};
+
+impl Kind {
+    /// Converts a cell. Returns `None` if the cell is absent or has the wrong type.
+    pub fn of_log(&self, cell: Cell<'_>) -> Option<Value> {
+        let string = |text: String| Some(Value::String(text));
+        match (&self.form, cell) {
+            (_, Cell::Null) => Some(Value::Null),
+            (Form::Boolean, Cell::Integer { signed, .. }) => Some(Value::Boolean(signed != 0)),
+            (Form::Integer { is_unsigned }, Cell::Integer { signed, unsigned }) => {
+                self.integer(if *is_unsigned { unsigned.cast_signed() } else { signed })
+            }
+            (Form::Integer { .. }, Cell::Year(year)) => self.integer(year.into()),
+            (Form::Float, Cell::Float(number)) => Some(self.float(number.into())),
+            (Form::Float, Cell::Double(number)) => Some(self.float(number)),
+            (Form::Decimal(..), Cell::Integer { unsigned, .. }) => {
+                Some(Value::Decimal(Decimal { unscaled: unsigned.into(), scale: 0 }))
+            }
+            (Form::Decimal(mode, scale), Cell::Decimal(decimal)) => match mode {
+                DecimalMode::Precise => match decimal.unscaled() {
+                    Some(unscaled) => Some(Value::Decimal(Decimal { unscaled, scale: *scale })),
+                    None => long_decimal::from_bytes(&decimal.unscaled_bytes(), *scale),
+                },
+                DecimalMode::Double => decimal.text().parse().ok().map(Value::Float64),
+                DecimalMode::String => string(decimal.text()),
+            },
+            (Form::Bits(0), Cell::Bits(bits)) => Some(Value::Boolean(bits != 0)),
+            (Form::Bits(len), Cell::Bits(bits)) => {
+                Some(Value::Bytes(Bytes::copy_from_slice(bits.to_le_bytes().get(..*len)?)))
+            }
+            (Form::Date(unit), Cell::Date(date)) => match date.days() {
+                None if self.schema.optional => Some(Value::Null),
+                days => unit.date(days.unwrap_or(0).into()),
+            },
+            (Form::Time(unit), Cell::Time(us)) => unit.time(us),
+            (Form::DateTime(unit), Cell::DateTime(moment)) => match moment.epoch_us() {
+                None if self.schema.optional => Some(Value::Null),
+                us => Some(unit.timestamp(us.unwrap_or(0))),
+            },
+            (Form::Timestamp(_), Cell::Timestamp(0)) if self.schema.optional => Some(Value::Null),
+            (Form::Timestamp(digits), Cell::Timestamp(us)) => string(zoned(us, *digits)),
+            (Form::Enum(_), Cell::Enum(0)) => string(String::new()),
+            (Form::Enum(labels), Cell::Enum(index)) => {
+                string(labels.get(usize::from(index) - 1)?.clone())
+            }
+            (Form::Set(labels), Cell::Set(bits)) => {
+                let set = (0..u64::BITS as usize)
+                    .filter(|index| (bits >> index) & 1 == 1)
+                    .map(|index| labels.get(index).map(String::as_str));
+                string(set.collect::<Option<Vec<_>>>()?.join(","))
+            }
+            (Form::Json, Cell::Json(binary)) => string(json_text(binary).ok()?),
+            (Form::Json, Cell::JsonDiff { before, diff }) => {
+                string(patched_json_text(before, diff).ok()?)
+            }
+            (Form::Shape { is_point }, Cell::Geometry { srid, wkb }) => {
+                self.shape(*is_point, srid, wkb)
+            }
+            (_, Cell::Bytes(bytes) | Cell::Vector(bytes)) => self.of_bytes(bytes),
+            _ => None,
+        }
+    }
+
+    fn of_bytes(&self, bytes: &[u8]) -> Option<Value> {
+        let text = match &self.form {
+            Form::Text(charset) => charset.decode(bytes).into_owned(),
+            // MariaDB stores JSON as text.
+            Form::Json => String::from_utf8_lossy(bytes).into_owned(),
+            Form::Binary(mode, len) if bytes.len() < *len => {
+                return Some(mode.value(filled::<255>(bytes)?.get(..*len)?));
+            }
+            Form::Binary(mode, _) => return Some(mode.value(bytes)),
+            Form::Vector => {
+                let numbers = bytes
+                    .as_chunks::<4>()
+                    .0
+                    .iter()
+                    .map(|number| Value::Float32(f32::from_le_bytes(*number)));
+                return Some(Value::Array(numbers.collect()));
+            }
+            Form::Uuid => {
+                let mut text = format!("{:032x}", u128::from_be_bytes(filled(bytes)?));
+                [20, 16, 12, 8].into_iter().for_each(|at| text.insert(at, '-'));
+                text
+            }
+            Form::Inet4 => Ipv4Addr::from(filled::<4>(bytes)?).to_string(),
+            Form::Inet6 => Ipv6Addr::from(filled::<16>(bytes)?).to_string(),
+            _ => return None,
+        };
+        Some(Value::String(text))
+    }
+
+    pub(super) fn integer(&self, number: i64) -> Option<Value> {
+        Some(match self.schema.kind {
+            SchemaType::Int8 => Value::Int8(number.try_into().ok()?),
+            SchemaType::Int16 => Value::Int16(number.try_into().ok()?),
+            SchemaType::Int32 => Value::Int32(number.try_into().ok()?),
+            _ => Value::Int64(number),
+        })
+    }
+
+    pub(super) fn float(&self, number: f64) -> Value {
+        match self.schema.kind {
+            SchemaType::Float32 => Value::Float32(number as f32),
+            _ => Value::Float64(number),
+        }
+    }
+
+    fn shape(&self, is_point: bool, srid: u32, wkb: &[u8]) -> Option<Value> {
+        let system = if srid == 0 { Value::Null } else { Value::Int32(srid.cast_signed()) };
+        let binary = Value::Bytes(Bytes::copy_from_slice(wkb));
+        // The server stores geometries in little-endian order.
+        let number =
+            |at: usize| Some(Value::Float64(f64::from_le_bytes(*wkb.get(at..)?.first_chunk()?)));
+        let values = if is_point {
+            vec![number(5)?, number(13)?, binary, system]
+        } else {
+            vec![binary, system, Value::Null]
+        };
+        Some(Value::Struct(Struct { schema: Arc::clone(&self.schema), values }))
+    }
+}
+
+/// Restores the trailing zeros that the binlog omits.
+fn filled<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
+    let mut whole = [0; N];
+    whole.get_mut(..bytes.len())?.copy_from_slice(bytes);
+    Some(whole)
+}
+
+/// Formats an ISO timestamp in UTC with `digits` fractional digits, or with none for the zero
+/// timestamp.
+fn zoned(us: i64, digits: usize) -> String {
+    let DateTime { year, month, day, ms_of_day } = DateTime::from_ms(us.div_euclid(1000));
+    let seconds = ms_of_day / 1000;
+    let mut text = *b"0000-00-00T00:00:00.000000Z";
+    let clock = [(13, seconds / 3600), (16, seconds / 60 % 60), (19, seconds % 60)];
+    let others = [(4, year), (7, month), (10, day), (26, us.rem_euclid(1_000_000))];
+    for (end, mut number) in clock.into_iter().chain(others) {
+        for digit in text[..end].iter_mut().rev().take_while(|digit| **digit == b'0') {
+            *digit += number.rem_euclid(10) as u8;
+            number /= 10;
+        }
+    }
+    let end = if digits == 0 || us == 0 { 19 } else { 20 + digits.min(6) };
+    text[end] = b'Z';
+    String::from_utf8_lossy(&text[..=end]).into_owned()
+}

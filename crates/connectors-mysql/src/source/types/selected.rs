@@ -1,0 +1,137 @@
+//! Converts query results and column defaults to values.
+
+use std::str::{FromStr, from_utf8};
+
+use ottla_connect_api::data::{Decimal, Value, long_decimal};
+use ottla_connectors_cdc::forms::DecimalMode;
+
+use super::{Form, Kind};
+use crate::binlog::{Date, DateTime, Value as Cell};
+
+impl Kind {
+    /// Returns the select expression for a quoted column name.
+    pub fn expression(&self, column: &str) -> String {
+        match self.form {
+            // Otherwise the server rounds to six digits or to the declared precision.
+            Form::Float => format!("{column} + 0e0"),
+            Form::Uuid | Form::Inet4 | Form::Inet6 => format!("UNHEX(HEX({column}))"),
+            _ => column.to_owned(),
+        }
+    }
+
+    /// Parses a result of that expression. Returns `None` if it is invalid for this type.
+    pub fn of_text(&self, text: &[u8]) -> Option<Value> {
+        let cell = match &self.form {
+            Form::Json => return Some(Value::String(compact(&String::from_utf8_lossy(text)))),
+            Form::Text(_) | Form::Enum(_) | Form::Set(_) => {
+                let whole = from_utf8(text).map(str::to_owned);
+                let text = whole.unwrap_or_else(|_| String::from_utf8_lossy(text).into_owned());
+                return Some(Value::String(text));
+            }
+            Form::Boolean => return Some(Value::Boolean(number::<i64>(text)? != 0)),
+            Form::Integer { is_unsigned: false } => return self.integer(number(text)?),
+            Form::Integer { .. } => return self.integer(number::<u64>(text)?.cast_signed()),
+            Form::Float => return Some(self.float(number(text)?)),
+            Form::Decimal(mode, scale) => return decimal(from_utf8(text).ok()?, *mode, *scale),
+            Form::Bits(_) => {
+                Cell::Bits(text.iter().fold(0, |bits, byte| (bits << 8) | u64::from(*byte)))
+            }
+            Form::Date(_) => Cell::Date(Date::parse(text)?),
+            Form::Time(_) => Cell::Time(time_us(from_utf8(text).ok()?)?),
+            Form::DateTime(_) => Cell::DateTime(DateTime::parse(text)?),
+            Form::Timestamp(_) => Cell::Timestamp(DateTime::parse(text)?.epoch_us().unwrap_or(0)),
+            Form::Shape { .. } => {
+                let (srid, wkb) = text.split_first_chunk()?;
+                Cell::Geometry { srid: u32::from_le_bytes(*srid), wkb }
+            }
+            Form::Binary(..) | Form::Vector | Form::Uuid | Form::Inet4 | Form::Inet6 => {
+                Cell::Bytes(text)
+            }
+        };
+        self.of_log(cell)
+    }
+
+    /// Converts a column default, if it can be represented in events.
+    pub(super) fn default(&self, text: &str) -> Option<Value> {
+        let digits = match text.to_ascii_lowercase().as_str() {
+            "true" => "1",
+            "false" => "0",
+            _ => text.trim(),
+        };
+        let value = match self.form {
+            Form::Text(_) | Form::Enum(_) | Form::Set(_) | Form::Binary(..) => {
+                self.of_text(text.as_bytes())
+            }
+            Form::Json | Form::Shape { .. } | Form::Vector => None,
+            Form::Uuid | Form::Inet4 | Form::Inet6 => None,
+            Form::Bits(_) => self.of_log(Cell::Bits(u64::from_str_radix(digits, 2).ok()?)),
+            Form::DateTime(_) | Form::Timestamp(_) if !digits.contains(' ') => {
+                self.of_text(format!("{digits} 00:00:00").as_bytes())
+            }
+            _ => self.of_text(digits.as_bytes()),
+        };
+        value.filter(|value| !value.is_null())
+    }
+}
+
+fn number<T: FromStr>(text: &[u8]) -> Option<T> {
+    from_utf8(text).ok()?.parse().ok()
+}
+
+/// Removes the spaces that MySQL prints between JSON tokens, to match the values decoded from the
+/// binlog.
+fn compact(json: &str) -> String {
+    let mut is_text = false;
+    let mut is_escaped = false;
+    let is_kept = |letter: &char| {
+        is_text ^= *letter == '"' && !is_escaped;
+        is_escaped = *letter == '\\' && !is_escaped;
+        is_text || *letter != ' '
+    };
+    json.chars().filter(is_kept).collect()
+}
+
+fn decimal(text: &str, mode: DecimalMode, scale: i32) -> Option<Value> {
+    if mode == DecimalMode::Double {
+        return text.parse().ok().map(Value::Float64);
+    }
+    let exact = short_decimal(text, scale).or_else(|| long_decimal::value(text, scale))?;
+    Some(match (mode, exact) {
+        (DecimalMode::String, Value::Decimal(short)) => {
+            Value::String(long_decimal::text(&short.to_bytes(), scale))
+        }
+        (DecimalMode::String, Value::Bytes(long)) => {
+            Value::String(long_decimal::text(&long, scale))
+        }
+        (_, exact) => exact,
+    })
+}
+
+/// Fast path for the common case of a decimal that has exactly `scale` fractional digits and fits
+/// in 128 bits.
+fn short_decimal(text: &str, scale: i32) -> Option<Value> {
+    let unsigned = text.strip_prefix('-').unwrap_or(text);
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+    if whole.is_empty() || whole.len() + fraction.len() > 38 || fraction.len() != scale as usize {
+        return None;
+    }
+    let mut digits = whole.bytes().chain(fraction.bytes());
+    let size = digits.try_fold(0, |sum: i128, digit| {
+        digit.is_ascii_digit().then(|| sum * 10 + i128::from(digit - b'0'))
+    })?;
+    let unscaled = if unsigned.len() < text.len() { -size } else { size };
+    Some(Value::Decimal(Decimal { unscaled, scale }))
+}
+
+/// Parses a time such as `-838:59:59.5` into microseconds.
+fn time_us(text: &str) -> Option<i64> {
+    let (sign, text) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
+    let (clock, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let mut parts = clock.split(':').map(|part| part.parse::<u16>().ok().map(i64::from));
+    let hours = parts.next()??;
+    let minutes = parts.next()??;
+    let seconds = hours * 3600 + minutes * 60 + parts.next().unwrap_or(Some(0))?;
+    let mut digits = fraction.chars().chain(std::iter::repeat('0')).take(6);
+    let us = digits.try_fold(seconds, |sum, digit| Some(sum * 10 + i64::from(digit.to_digit(10)?)));
+    us.map(|us| sign * us)
+}

@@ -1,0 +1,130 @@
+//! Pure. Parses the per-operation results of a bulk request, which has status 200 even if
+//! operations failed.
+
+use std::collections::BTreeSet;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::json::Json;
+use ottla_connectors_common::outbound::passes;
+use ottla_http_client::StatusCode;
+
+use crate::operation::Operation;
+
+/// The bulk endpoint, with the response filtered to the fields that this module reads.
+pub const BULK_PATH: &str = "/_bulk?filter_path=items.*.status,items.*.error";
+
+/// The maximum length of a server's reason in an error message.
+const REASON_CHARACTERS_MAX: usize = 500;
+
+/// The outcome of one operation. The strings hold the server's reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The operation succeeded. This includes deleting a document that does not exist.
+    Written,
+    /// The document already exists with the same or a later version.
+    Conflict(String),
+    /// The document does not fit the index.
+    Malformed(String),
+    /// The operation must be retried, because it or an earlier operation on its document failed
+    /// transiently.
+    Later(String),
+    /// The user is not authorized to write to the target.
+    Denied(String),
+}
+
+/// Parses the bulk response for `operations`.
+///
+/// # Errors
+/// Fails if the response does not have one result per operation.
+pub fn outcomes(body: &[u8], operations: &[&Operation]) -> Result<Vec<Outcome>, ConnectError> {
+    let answer = Json::parse(body).unwrap_or(Json::Null);
+    let items = answer.get("items").map(Json::elements).unwrap_or_default();
+    let outcomes: Option<Vec<Outcome>> = items.iter().map(outcome).collect();
+    let Some(mut outcomes) = outcomes.filter(|read| read.len() == operations.len()) else {
+        return Err(ConnectError::connect(
+            "the response to POST /_bulk lacks the outcomes of its operations: check \
+             connection.url",
+        ));
+    };
+    // Retrying only the failed operation would overwrite later operations on the same document.
+    let mut waiting = BTreeSet::new();
+    for (outcome, operation) in outcomes.iter_mut().zip(operations) {
+        let Some(id) = &operation.id else { continue };
+        let document = (&operation.target, id);
+        if matches!(outcome, Outcome::Later(_)) {
+            waiting.insert(document);
+        } else if *outcome == Outcome::Written && waiting.contains(&document) {
+            *outcome = Outcome::Later(
+                "an earlier record for the same document is being retried".to_owned(),
+            );
+        }
+    }
+    Ok(outcomes)
+}
+
+/// Returns the error type and reason in a response or item, or `None` if there is no error.
+pub fn error_in(answer: &Json) -> Option<(&str, String)> {
+    let error = answer.get("error")?;
+    let kind = error.get("type")?.as_str()?;
+    let errors = std::iter::successors(Some(error), |error| error.get("caused_by"));
+    let reasons: Vec<&str> = errors.filter_map(|error| error.get("reason")?.as_str()).collect();
+    let reason: String = reasons.join(": ").chars().take(REASON_CHARACTERS_MAX).collect();
+    Some((kind, format!("{kind}: {reason}")))
+}
+
+fn outcome(item: &Json) -> Option<Outcome> {
+    let (action, item) = item.members().first()?;
+    let status = StatusCode::from_u16(u16::try_from(item.get("status")?.as_i64()?).ok()?).ok()?;
+    if item.get("error").is_none() {
+        return Some(Outcome::Written);
+    }
+    let (kind, reason) = error_in(item)?;
+    Some(match kind {
+        // An upsert has no version, so a conflict means that it lost a race with another writer.
+        "version_conflict_engine_exception" if action == "update" => Outcome::Later(reason),
+        "version_conflict_engine_exception" => Outcome::Conflict(reason),
+        // The index is read-only, closed, or being replaced.
+        "cluster_block_exception" | "index_closed_exception" | "index_not_found_exception" => {
+            Outcome::Later(reason)
+        }
+        _ if passes(status) => Outcome::Later(reason),
+        _ if matches!(status.as_u16(), 401 | 403) => Outcome::Denied(reason),
+        _ => Outcome::Malformed(reason),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn on(id: &str) -> Operation {
+        Operation { target: "t".to_owned(), id: Some(id.to_owned()), lines: String::new() }
+    }
+
+    #[test]
+    fn each_item_has_its_own_outcome() {
+        let failed = |action, status, kind: &str| {
+            let error = format!(r#"{{"type":"{kind}","reason":"a","caused_by":{{"reason":"b"}}}}"#);
+            let item = format!(r#"{{"{action}":{{"status":{status},"error":{error}}}}}"#);
+            let read = outcomes(format!(r#"{{"items":[{item}]}}"#).as_bytes(), &[&on("1")]);
+            format!("{:?}", read.expect("an answer")[0]).replace(kind, "KIND")
+        };
+        for (action, status, kind, expected) in [
+            ("index", 409, "version_conflict_engine_exception", "Conflict"),
+            ("update", 409, "version_conflict_engine_exception", "Later"),
+            ("index", 400, "mapper_parsing_exception", "Malformed"),
+            ("index", 400, "document_parsing_exception", "Malformed"),
+            ("index", 429, "rejected_execution_exception", "Later"),
+            ("create", 503, "unavailable_shards_exception", "Later"),
+            ("index", 403, "cluster_block_exception", "Later"),
+            ("index", 403, "security_exception", "Denied"),
+        ] {
+            assert_eq!(failed(action, status, kind), format!(r#"{expected}("KIND: a: b")"#));
+        }
+        let absent = br#"{"items":[{"delete":{"status":404}}]}"#;
+        assert_eq!(outcomes(absent, &[&on("1")]), Ok(vec![Outcome::Written]));
+        for body in [&absent[..], &b"<html>"[..], &br#"{"items":[{},{}]}"#[..]] {
+            assert!(outcomes(body, &[&on("1"), &on("2")]).is_err());
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! Pure. Converts a record's value to a document.
+//!
+//! The output matches JsonConverter's, except that decimals become doubles and maps may become
+//! lists of entries.
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::convert::JsonConverter;
+use ottla_connect_api::data::java_text::hash_map_order;
+use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
+use ottla_connect_api::json::Json;
+use ottla_connect_api::record::ConnectRecord;
+
+use crate::config::SinkConfig;
+use crate::keys::Vendor;
+
+/// A data stream's timestamp field, unless its template names a different field.
+pub const TIMESTAMP: &str = "@timestamp";
+
+/// Builds documents from records.
+pub struct Documents<'a> {
+    config: &'a SinkConfig,
+    converter: JsonConverter,
+    fills_defaults: bool,
+    has_compact_maps: bool,
+}
+
+impl<'a> Documents<'a> {
+    pub fn new(config: &'a SinkConfig) -> Documents<'a> {
+        let fills_defaults = config.settings.flag("replace.null.with.default");
+        let converter = JsonConverter::without_schemas(false).keeping_nulls(!fills_defaults);
+        let has_compact_maps = config.settings.flag("compact.map.entries");
+        Documents { config, converter, fills_defaults, has_compact_maps }
+    }
+
+    /// Builds the document for a record with a non-null value.
+    ///
+    /// # Errors
+    /// Fails if the value does not match its schema or is not valid for a data stream.
+    pub fn of(&self, record: &ConnectRecord) -> Result<Json, ConnectError> {
+        let value = &record.value.value;
+        let mut document = match record.value.schema.as_deref() {
+            Some(schema) if !self.config.ignores_schema(&record.topic) => {
+                self.json(schema, value)?
+            }
+            schema => self.converter.to_json(schema, value)?,
+        };
+        if self.config.upserts
+            && let Json::Object(members) = &mut document
+        {
+            let marked = self.marked_fields(value);
+            members.retain(|(name, _)| !marked.contains(&name.as_str()));
+        }
+        if self.config.targets.is_stream {
+            self.add_timestamp(&mut document, record.timestamp)?;
+        }
+        Ok(document)
+    }
+
+    /// Converts a value to the JSON that its schema's mapping expects.
+    ///
+    /// # Errors
+    /// Fails if the value does not match the schema.
+    pub fn json(&self, schema: &Schema, value: &Value) -> Result<Json, ConnectError> {
+        let value = match (value, &schema.default) {
+            (Value::Null, Some(default)) if self.fills_defaults => default,
+            _ => value,
+        };
+        Ok(match (value, schema.key.as_deref(), schema.element.as_deref()) {
+            (Value::Decimal(decimal), ..) => Json::Double(decimal.to_f64()),
+            (Value::Bytes(bytes), ..) if schema.is(logical::DECIMAL) => {
+                let digits = long_decimal::text(bytes, schema.scale().unwrap_or(0));
+                Json::Double(digits.parse().unwrap_or(f64::NAN))
+            }
+            (Value::Array(items), _, Some(element)) => {
+                let items = items.iter().map(|item| self.json(element, item));
+                Json::Array(items.collect::<Result<_, _>>()?)
+            }
+            (Value::Map(entries), Some(key), Some(element)) => self.map(key, element, entries)?,
+            (Value::Struct(record), ..) => {
+                let members = record.fields().map(|(field, value)| {
+                    self.json(&field.schema, value).map(|json| (field.name.clone(), json))
+                });
+                Json::Object(members.collect::<Result<_, _>>()?)
+            }
+            _ => self.converter.to_json(Some(schema), value)?,
+        })
+    }
+
+    /// Returns the schema's default if defaults replace nulls.
+    pub fn default_of<'s>(&self, schema: &'s Schema) -> Option<&'s Value> {
+        schema.default.as_ref().filter(|_| self.fills_defaults)
+    }
+
+    fn map(
+        &self,
+        key: &Schema,
+        element: &Schema,
+        entries: &[(Value, Value)],
+    ) -> Result<Json, ConnectError> {
+        let is_compact = self.has_compact_maps && key.kind == SchemaType::String;
+        let mut members = Vec::new();
+        let mut listed = Vec::new();
+        for (name, value) in hash_map_order(entries) {
+            let value = self.json(element, value)?;
+            if is_compact {
+                members.push((name.to_string(), value));
+            } else {
+                listed.push(Json::object([("key", self.json(key, name)?), ("value", value)]));
+            }
+        }
+        Ok(if is_compact { Json::Object(members) } else { Json::Array(listed) })
+    }
+
+    /// Returns the fields that hold the placeholder for an unavailable value.
+    fn marked_fields<'v>(&self, value: &'v Value) -> Vec<&'v str> {
+        let marks = &self.config.marks;
+        match value {
+            Value::Struct(record) => {
+                let marked =
+                    record.fields().filter(|(field, value)| marks.is_mark(&field.schema, value));
+                marked.map(|(field, _)| field.name.as_str()).collect()
+            }
+            Value::Map(entries) => {
+                let text = Schema::new(SchemaType::String);
+                let marked = entries.iter().filter(|(_, value)| marks.is_mark(&text, value));
+                marked.filter_map(|(name, _)| name.as_str()).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn add_timestamp(
+        &self,
+        document: &mut Json,
+        of_record: Option<i64>,
+    ) -> Result<(), ConnectError> {
+        const KEY: &str = "data.stream.timestamp.field";
+        let settings = &self.config.settings;
+        let of_record = || {
+            let missing = || ConnectError::data("The record has no timestamp for its data stream");
+            of_record.map(Json::Integer).ok_or_else(missing)
+        };
+        let timestamp = match (self.config.vendor, settings.list(KEY)) {
+            (Vendor::Confluent, []) => Some(of_record()?),
+            (Vendor::Confluent, fields) => {
+                let found = fields.iter().find_map(|field| document.get(field));
+                found.map(|found| {
+                    found.as_str().map_or_else(|| found.to_string(), str::to_owned).into()
+                })
+            }
+            (Vendor::Aiven, _) => {
+                let is_missing =
+                    settings.text(KEY) == Some(TIMESTAMP) && document.get(TIMESTAMP).is_none();
+                is_missing.then(of_record).transpose()?
+            }
+        };
+        let Json::Object(members) = document else {
+            return Err(ConnectError::data(
+                "The value of a record for a data stream must be an object",
+            ));
+        };
+        if let Some(timestamp) = timestamp {
+            members.retain(|(name, _)| name != TIMESTAMP);
+            members.push((TIMESTAMP.to_owned(), timestamp));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{config, record, typed};
+
+    fn document(vendor: Vendor, pairs: &[(&str, &str)], record: &ConnectRecord) -> String {
+        let config = config(vendor, pairs).expect("valid");
+        Documents::new(&config)
+            .of(record)
+            .map_or_else(|error| error.message, |json| json.to_string())
+    }
+
+    #[test]
+    fn decimals_maps_dates_and_defaults_have_the_forms_of_the_originals() {
+        let with = |key, value| document(Vendor::Confluent, &[(key, value)], &typed());
+        assert_eq!(
+            with("name", "plain"),
+            r#"{"price":12.34,"long":1.0E40,"day":2,"at":1500,"count":7,"tags":{"a":true},"sizes":[{"key":1,"value":"AQ=="}],"parts":[{"weight":0.5}]}"#
+        );
+        for (key, value, expected) in [
+            ("compact.map.entries", "false", r#""tags":[{"key":"a","value":true}]"#),
+            ("replace.null.with.default", "false", r#""count":null"#),
+            ("topic.schema.ignore", "t", r#""price":"BNI=""#),
+            ("schema.ignore", "true", r#""sizes":[[1,"AQ=="]]"#),
+        ] {
+            assert!(with(key, value).contains(expected), "{key}: {}", with(key, value));
+        }
+    }
+
+    #[test]
+    fn upserts_leave_out_values_that_the_source_was_not_sent() {
+        let record = record("1", r#"{"a":1,"b":"__debezium_unavailable_value"}"#, 0);
+        assert_eq!(
+            document(Vendor::Confluent, &[("write.method", "upsert")], &record),
+            r#"{"a":1}"#
+        );
+    }
+
+    #[test]
+    fn documents_of_data_streams_get_their_time() {
+        let own = record("1", r#"{"@timestamp":5}"#, 0);
+        let other = record("1", r#"{"at":6}"#, 0);
+        let confluent = [
+            ("data.stream.type", "logs"),
+            ("data.stream.dataset", "d"),
+            ("data.stream.timestamp.field", "missing,at"),
+        ];
+        assert_eq!(document(Vendor::Confluent, &confluent[..2], &own), r#"{"@timestamp":1000}"#);
+        assert_eq!(document(Vendor::Confluent, &confluent, &other), r#"{"at":6,"@timestamp":"6"}"#);
+        let aiven = [("data.stream.enabled", "true"), ("data.stream.timestamp.field", "at")];
+        assert_eq!(document(Vendor::Aiven, &aiven[..1], &own), r#"{"@timestamp":5}"#);
+        assert_eq!(document(Vendor::Aiven, &aiven[..1], &other), r#"{"at":6,"@timestamp":1000}"#);
+        assert_eq!(document(Vendor::Aiven, &aiven, &other), r#"{"at":6}"#);
+        assert!(
+            document(Vendor::Aiven, &aiven, &record("1", "7", 0)).contains("must be an object")
+        );
+    }
+}

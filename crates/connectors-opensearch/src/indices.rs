@@ -1,0 +1,191 @@
+//! Creates missing indices, data streams and mappings.
+//!
+//! The first schema seen defines the mapping. As in the Java connectors, fields added by later
+//! schemas are left to the server, whose dynamic mapping settings decide whether to accept them.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::Schema;
+use ottla_connect_api::json::Json;
+use ottla_connectors_common::outbound::Failure;
+use ottla_http_client::{Method, Response, StatusCode, escaped};
+
+use crate::answer::error_in;
+use crate::cluster::Cluster;
+use crate::config::SinkConfig;
+use crate::document::{Documents, TIMESTAMP};
+use crate::keys::Vendor;
+use crate::mapping::properties;
+
+/// The maximum number of cached targets. Time-based routing creates new targets indefinitely.
+const KNOWN_TARGETS_MAX: usize = 1000;
+/// The priority of the templates that Aiven's sink creates.
+const TEMPLATE_PRIORITY: i64 = 200;
+
+/// Targets that are known to exist.
+#[derive(Debug, Default)]
+pub struct Indices {
+    /// For each target, whether its mapping has been checked too.
+    known: BTreeMap<String, bool>,
+}
+
+impl Indices {
+    /// Prepares a target for documents with the given schema.
+    ///
+    /// # Errors
+    /// Fails if the server is unavailable or rejects a request, or if a required target does not
+    /// exist.
+    pub async fn prepare(
+        &mut self,
+        cluster: &mut Cluster,
+        config: &SinkConfig,
+        name: &str,
+        schema: Option<&Schema>,
+    ) -> Result<(), Failure> {
+        if self.known.get(name).is_some_and(|is_mapped| *is_mapped || schema.is_none()) {
+            return Ok(());
+        }
+        let path = format!("/{}/_mapping", escaped(name));
+        let mut found = cluster.ask(Method::GET, &path, String::new()).await?;
+        let mut is_new = false;
+        if found.status() == StatusCode::NOT_FOUND && config.targets.are_created() {
+            is_new = create(cluster, config, name).await?;
+            // A template may have added a mapping.
+            found = cluster.ask(Method::GET, &path, String::new()).await?;
+        }
+        if found.status() == StatusCode::NOT_FOUND {
+            // This is retriable because a server that is still starting reports no indices.
+            let message = format!("the server has no index, data stream or alias '{name}'");
+            return Err(ConnectError::retriable(message).into());
+        }
+        if !found.status().is_success() {
+            return Err(cluster.failure(&found));
+        }
+        let adds_fields = config.targets.is_stream || (is_new && config.vendor == Vendor::Aiven);
+        if let Some(schema) = schema.filter(|_| adds_fields || !has_mapping(&found)) {
+            put_mapping(cluster, config, &path, schema).await?;
+        }
+        if self.known.len() >= KNOWN_TARGETS_MAX {
+            self.known.clear();
+        }
+        self.known.insert(name.to_owned(), schema.is_some());
+        Ok(())
+    }
+
+    /// Evicts a target that may have been deleted, so that it is checked again.
+    pub fn forget(&mut self, name: &str) {
+        self.known.remove(name);
+    }
+}
+
+/// Parses a response body, or returns null if it is not JSON.
+pub fn json_of(answer: &Response<Bytes>) -> Json {
+    Json::parse(answer.body()).unwrap_or(Json::Null)
+}
+
+/// Returns whether any index in the response has a mapping.
+fn has_mapping(answer: &Response<Bytes>) -> bool {
+    let indices = json_of(answer);
+    let mut mappings = indices.members().iter().filter_map(|(_, index)| index.get("mappings"));
+    mappings.any(|mapping| !mapping.members().is_empty())
+}
+
+/// Creates an index or data stream. Returns `false` if it already exists.
+async fn create(cluster: &mut Cluster, config: &SinkConfig, name: &str) -> Result<bool, Failure> {
+    if config.targets.is_stream && config.vendor == Vendor::Aiven {
+        create_template(cluster, config, name).await?;
+    }
+    let kind = if config.targets.is_stream { "/_data_stream" } else { "" };
+    let path = format!("{kind}/{}", escaped(name));
+    let answer = cluster.ask(Method::PUT, &path, String::new()).await?;
+    if answer.status().is_success() {
+        tracing::info!(connector = config.connector, name, "index or data stream created");
+        return Ok(true);
+    }
+    match error_in(&json_of(&answer)) {
+        // Another task was faster.
+        Some(("resource_already_exists_exception", _)) => Ok(false),
+        _ => Err(refusal(cluster, &answer)),
+    }
+}
+
+async fn create_template(
+    cluster: &mut Cluster,
+    config: &SinkConfig,
+    stream: &str,
+) -> Result<(), Failure> {
+    let given = config
+        .settings
+        .text("data.streams.existing.index.template.name")
+        .filter(|name| !name.is_empty());
+    let name =
+        given.map_or_else(|| format!("{stream}-connector-data-stream-template"), str::to_owned);
+    let path = format!("/_index_template/{}", escaped(&name));
+    let mut answer = cluster.ask(Method::GET, &path, String::new()).await?;
+    if answer.status() == StatusCode::NOT_FOUND {
+        let field = Json::object([("name", timestamp_field(config).into())]);
+        let template = Json::object([
+            ("index_patterns", Json::Array(vec![stream.into()])),
+            ("priority", TEMPLATE_PRIORITY.into()),
+            ("data_stream", Json::object([("timestamp_field", field)])),
+        ]);
+        // A starting server can report an existing template as missing, and it must not be
+        // overwritten.
+        let path = format!("{path}?create=true");
+        answer = cluster.ask(Method::PUT, &path, template.to_string()).await?;
+    }
+    match error_in(&json_of(&answer)) {
+        _ if answer.status().is_success() => Ok(()),
+        Some((_, reason)) if reason.ends_with("already exists") => Ok(()),
+        _ => Err(refusal(cluster, &answer)),
+    }
+}
+
+async fn put_mapping(
+    cluster: &mut Cluster,
+    config: &SinkConfig,
+    path: &str,
+    schema: &Schema,
+) -> Result<(), Failure> {
+    let mut fields = properties(&Documents::new(config), schema);
+    // A data stream's timestamp field is always a date, regardless of its type in the schema.
+    fields.retain(|(name, _)| !config.targets.is_stream || name != timestamp_field(config));
+    if fields.is_empty() {
+        return Ok(());
+    }
+    let mapping = Json::object([("properties", Json::Object(fields))]).to_string();
+    let answer = cluster.ask(Method::PUT, path, mapping).await?;
+    match error_in(&json_of(&answer)) {
+        _ if answer.status().is_success() => Ok(()),
+        // The schema may come from a single bad record, so let the server accept or reject each
+        // document.
+        Some((_, reason)) if answer.status() == StatusCode::BAD_REQUEST => {
+            tracing::warn!(
+                connector = config.connector,
+                path,
+                reason,
+                "the mapping derived from a schema was rejected: using the server's mapping"
+            );
+            Ok(())
+        }
+        _ => Err(refusal(cluster, &answer)),
+    }
+}
+
+fn timestamp_field(config: &SinkConfig) -> &str {
+    // Confluent's setting of this name is a list of source fields, so it reads as `None` here.
+    config.settings.text("data.stream.timestamp.field").unwrap_or(TIMESTAMP)
+}
+
+/// Converts an error response to a failure, which is retriable if the cluster is temporarily
+/// read-only.
+pub fn refusal(cluster: &Cluster, answer: &Response<Bytes>) -> Failure {
+    match error_in(&json_of(answer)) {
+        Some(("cluster_block_exception" | "index_create_block_exception", reason)) => {
+            ConnectError::retriable(reason).into()
+        }
+        _ => cluster.failure(answer),
+    }
+}

@@ -1,0 +1,104 @@
+//! `SearchSink`, which indexes records in OpenSearch or Elasticsearch like Confluent's and Aiven's
+//! sinks.
+//!
+//! # Layout
+//! - `keys`, `config`: each vendor's settings and the shared configuration; no I/O
+//! - `targets`: maps topics to indices or data streams; no I/O
+//! - `document`, `mapping`, `operation`: build documents, mappings and bulk operations; no I/O
+//! - `answer`: parses bulk responses; no I/O
+//! - `progress`: tracks completed records and conflicts caused by redelivery; no I/O
+//! - `cluster`: sends requests, with failover between servers
+//! - `indices`: creates missing indices, data streams and mappings
+//! - `task`: writes each batch as sequential bulk requests
+
+mod answer;
+mod cluster;
+mod config;
+mod document;
+mod indices;
+mod keys;
+mod mapping;
+mod operation;
+mod progress;
+mod targets;
+mod task;
+#[cfg(test)]
+mod tests;
+
+use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+
+use self::config::SinkConfig;
+use self::keys::Vendor;
+use self::task::SearchTask;
+
+/// The OpenSearch and Elasticsearch sink under one of its class names, with that class's settings
+/// and defaults.
+#[derive(Clone, Copy, Debug)]
+pub struct SearchSink {
+    class: &'static str,
+    task_class: &'static str,
+    vendor: Vendor,
+}
+
+impl SearchSink {
+    /// Confluent's `ElasticsearchSinkConnector`.
+    pub const ELASTICSEARCH: SearchSink = SearchSink {
+        class: "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector",
+        task_class: "io.confluent.connect.elasticsearch.ElasticsearchSinkTask",
+        vendor: Vendor::Confluent,
+    };
+
+    /// Aiven's `OpenSearchSinkConnector`.
+    pub const OPENSEARCH: SearchSink = SearchSink {
+        class: "io.aiven.kafka.connect.opensearch.OpenSearchSinkConnector",
+        task_class: "io.aiven.kafka.connect.opensearch.OpenSearchSinkTask",
+        vendor: Vendor::Aiven,
+    };
+
+    /// Aiven's `OpensearchSinkConnector`, as it is spelled before version 4.
+    pub const OPENSEARCH_3: SearchSink = SearchSink {
+        class: "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector",
+        task_class: "io.aiven.kafka.connect.opensearch.OpensearchSinkTask",
+        vendor: Vendor::Aiven,
+    };
+}
+
+impl Connector for SearchSink {
+    fn class(&self) -> &'static str {
+        self.class
+    }
+
+    fn task_class(&self) -> &'static str {
+        self.task_class
+    }
+
+    fn version(&self) -> &'static str {
+        ottla_connectors_common::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        self.vendor.definition()
+    }
+
+    fn task_configs(
+        &self,
+        config: &Properties,
+        tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        SinkConfig::new(self.vendor, config)?;
+        Ok(vec![config.clone(); tasks_max.max(1)])
+    }
+}
+
+impl SinkConnector for SearchSink {
+    fn start<'a>(
+        &'a self,
+        config: &'a Properties,
+    ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
+        Box::pin(async move {
+            let task = SearchTask::new(SinkConfig::new(self.vendor, config)?)?;
+            Ok(Box::new(task) as Box<dyn SinkTask>)
+        })
+    }
+}

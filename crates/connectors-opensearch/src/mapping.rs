@@ -1,0 +1,83 @@
+//! Pure. Derives an index mapping from a record's schema.
+
+use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
+use ottla_connect_api::json::Json;
+
+use crate::document::Documents;
+
+/// The longest string that is indexed in the `keyword` subfield for sorting and aggregation.
+const KEYWORD_CHARACTERS_MAX: i64 = 256;
+
+/// Returns the field mappings for a schema. The result is empty unless it is a struct or map.
+pub fn properties(documents: &Documents<'_>, schema: &Schema) -> Vec<(String, Json)> {
+    let parts = [("key", &schema.key), ("value", &schema.element)].into_iter();
+    // The Java connectors add `key` and `value` fields for every map, even if it is written as an
+    // object.
+    let parts = parts
+        .filter(|_| schema.kind == SchemaType::Map)
+        .filter_map(|(name, part)| Some((name, part.as_ref()?)));
+    let fields = schema.fields.iter().map(|field| (field.name.as_str(), &field.schema));
+    let mapped = fields
+        .chain(parts)
+        .filter_map(|(name, part)| Some((name.to_owned(), field(documents, part)?)));
+    mapped.collect()
+}
+
+/// Returns a field's mapping, or `None` for a list of mixed types, which is left to the server.
+fn field(documents: &Documents<'_>, schema: &Schema) -> Option<Json> {
+    let kind = match (schema.name.as_deref(), schema.kind) {
+        (Some(logical::DATE | logical::TIME | logical::TIMESTAMP), _) => "date",
+        (Some(logical::DECIMAL), _) | (_, SchemaType::Float64) => "double",
+        (_, SchemaType::Boolean) => "boolean",
+        (_, SchemaType::Int8) => "byte",
+        (_, SchemaType::Int16) => "short",
+        (_, SchemaType::Int32) => "integer",
+        (_, SchemaType::Int64) => "long",
+        (_, SchemaType::Float32) => "float",
+        (_, SchemaType::Bytes) => return Some(Json::object([("type", "binary".into())])),
+        (_, SchemaType::String) => return Some(text()),
+        (_, SchemaType::Array) => return field(documents, schema.element.as_deref()?),
+        (_, SchemaType::Map | SchemaType::Struct) => {
+            return Some(Json::object([(
+                "properties",
+                Json::Object(properties(documents, schema)),
+            )]));
+        }
+    };
+    let default = documents.default_of(schema).and_then(|default| match default {
+        Value::Date(ms) => Some(Json::Integer(*ms)),
+        default => documents.json(schema, default).ok(),
+    });
+    let default = default.map(|default| ("null_value", default));
+    Some(Json::object([("type", Json::from(kind))].into_iter().chain(default)))
+}
+
+fn text() -> Json {
+    let keyword = [("type", "keyword".into()), ("ignore_above", KEYWORD_CHARACTERS_MAX.into())];
+    let fields = Json::object([("keyword", Json::object(keyword))]);
+    Json::object([("type", "text".into()), ("fields", fields)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::keys::Vendor;
+    use crate::tests::{config, typed};
+
+    #[test]
+    fn schemas_give_the_mappings_of_the_originals() {
+        let config = config(Vendor::Aiven, &[]).expect("valid");
+        let documents = Documents::new(&config);
+        let mapped = properties(&documents, &typed().value.schema.expect("a schema"));
+        let expected = r#"{"price": {"type": "double"}, "long": {"type": "double"},
+            "day": {"type": "date", "null_value": 86400000}, "at": {"type": "date"},
+            "count": {"type": "short", "null_value": 7},
+            "tags": {"properties": {
+                "key": {"type": "text", "fields": {"keyword": {"type": "keyword", "ignore_above": 256}}},
+                "value": {"type": "boolean"}}},
+            "sizes": {"properties": {"key": {"type": "integer"}, "value": {"type": "binary"}}},
+            "parts": {"properties": {"weight": {"type": "float"}}}}"#;
+        assert_eq!(Ok(Json::Object(mapped)), Json::parse(expected.as_bytes()));
+        assert_eq!(properties(&documents, &Schema::new(SchemaType::String)), []);
+    }
+}

@@ -1,0 +1,215 @@
+//! Pure. Encodes a record as an operation for `POST /_bulk`.
+
+use ottla_connect_api::data::Value;
+use ottla_connect_api::data::text::to_text;
+use ottla_connect_api::json::Json;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, RecordPlace};
+
+use crate::config::{Ids, OnNull, Routing, SinkConfig};
+use crate::document::Documents;
+
+/// How many times the server retries an upsert if another writer changes the document concurrently.
+const UPSERT_RETRIES: i64 = 3;
+
+/// One item of a request.
+#[derive(Clone, Debug)]
+pub struct Operation {
+    pub target: String,
+    /// `None` lets the server generate the ID.
+    pub id: Option<String>,
+    /// The action line and, except for a delete, the document line, each ending in a newline.
+    pub lines: String,
+}
+
+/// Builds the operation for a record, or returns `None` if there is nothing to do.
+///
+/// It uses the topic after transforms, and the record's original offset.
+///
+/// # Errors
+/// Fails if the record cannot be converted to a valid operation.
+pub fn operation(
+    config: &SinkConfig,
+    documents: &Documents<'_>,
+    record: &ConnectRecord,
+    place: &RecordPlace,
+) -> Result<Option<Operation>, ConnectError> {
+    let ids = config.ids(&record.topic);
+    let document = match (record.value.value.is_null(), config.on_null) {
+        (false, _) => Some(documents.of(record)?),
+        (true, OnNull::Delete) if ids == Ids::Key && !record.key.value.is_null() => None,
+        (true, OnNull::Delete | OnNull::Ignore) => return Ok(None),
+        (true, OnNull::Fail) => {
+            return Err(ConnectError::data(
+                "The record has a null value: set behavior.on.null.values to ignore or delete for such records",
+            ));
+        }
+    };
+    let target = config.targets.of(&record.topic)?;
+    let partition = record.partition.unwrap_or(place.partition);
+    let id = match ids {
+        Ids::Key => Some(key_text(&record.key.value)?),
+        Ids::Place => Some(format!("{}+{partition}+{}", record.topic, place.offset)),
+        Ids::Generated => None,
+    };
+    let mut about = vec![("_index", Json::from(target.as_str()))];
+    about.extend(id.as_deref().map(|id| ("_id", Json::from(id))));
+    about.extend(routing(config, record, document.as_ref())?.map(|by| ("routing", Json::from(by))));
+    // Upserts use internal versioning, so a delete versioned by offset could have a lower version
+    // than the document.
+    if ids == Ids::Key && !config.upserts && !config.targets.is_stream {
+        about.push(("version", version(config, record, place)?.into()));
+        about.push(("version_type", "external".into()));
+    }
+    let (action, source) = match document {
+        None => ("delete", String::new()),
+        Some(document) if config.upserts => {
+            about.push(("retry_on_conflict", UPSERT_RETRIES.into()));
+            let update = Json::object([("doc", document), ("doc_as_upsert", true.into())]);
+            ("update", format!("{update}\n"))
+        }
+        Some(document) if config.targets.is_stream => ("create", format!("{document}\n")),
+        Some(document) => ("index", format!("{document}\n")),
+    };
+    let lines = format!("{}\n{source}", Json::object([(action, Json::object(about))]));
+    Ok(Some(Operation { target, id, lines }))
+}
+
+fn key_text(key: &Value) -> Result<String, ConnectError> {
+    let refused =
+        |reason: &str| Err(ConnectError::data(format!("Key is used as document id and {reason}")));
+    match key {
+        Value::Null => refused("can not be null."),
+        Value::String(text) if text.is_empty() => refused("can not be empty."),
+        Value::String(_) | Value::Int8(_) | Value::Int16(_) | Value::Int32(_) | Value::Int64(_) => {
+            Ok(key.to_string())
+        }
+        _ => refused(&format!(
+            "must be a string or an integer, not {}: extract a single field with \
+             ExtractField$Key, or set key.ignore",
+            key.kind().map_or("a logical type", |kind| kind.name())
+        )),
+    }
+}
+
+fn routing(
+    config: &SinkConfig,
+    record: &ConnectRecord,
+    document: Option<&Json>,
+) -> Result<Option<String>, ConnectError> {
+    match &config.routing {
+        Routing::None => Ok(None),
+        Routing::Key => key_text(&record.key.value).map(Some),
+        Routing::Value(pointer) => match document.and_then(|document| at(document, pointer)) {
+            Some(Json::String(text)) if !text.is_empty() => Ok(Some(text.clone())),
+            Some(number @ (Json::Integer(_) | Json::Double(_) | Json::Number(_))) => {
+                Ok(Some(number.to_string()))
+            }
+            _ => Err(ConnectError::data(format!(
+                "The value has no string or number at {pointer} for its routing"
+            ))),
+        },
+    }
+}
+
+/// Resolves a JSON Pointer (RFC 6901).
+fn at<'a>(document: &'a Json, pointer: &str) -> Option<&'a Json> {
+    pointer.split('/').skip(1).try_fold(document, |json, step| match json {
+        Json::Array(items) => items.get(step.parse::<usize>().ok()?),
+        _ => json.get(&step.replace("~1", "/").replace("~0", "~")),
+    })
+}
+
+fn version(
+    config: &SinkConfig,
+    record: &ConnectRecord,
+    place: &RecordPlace,
+) -> Result<i64, ConnectError> {
+    let Some(name) = &config.version_header else { return Ok(place.offset) };
+    let header = record.headers.iter().rfind(|header| header.key == *name);
+    let version = header.and_then(|header| to_text(&header.value.value).parse::<i64>().ok());
+    version.filter(|version| *version >= 0).ok_or_else(|| {
+        ConnectError::data(format!(
+            "The record has no header '{name}' with a whole number for its version"
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::data::SchemaAndValue;
+    use ottla_connect_api::record::Header;
+
+    use super::*;
+    use crate::keys::Vendor::{self, Aiven, Confluent};
+    use crate::tests::{config, place, record};
+
+    /// Returns the bulk lines for a record from the topic `read`, with `'` for quotes and `|` for
+    /// newlines.
+    fn lines(vendor: Vendor, pairs: &[(&str, &str)], record: &ConnectRecord) -> String {
+        let config = config(vendor, pairs).expect("valid");
+        let place = RecordPlace { topic: "read".into(), ..place(9) };
+        match operation(&config, &Documents::new(&config), record, &place) {
+            Ok(made) => {
+                made.map(|made| made.lines).unwrap_or_default().replace('"', "'").replace('\n', "|")
+            }
+            Err(error) => error.message,
+        }
+    }
+
+    #[test]
+    fn only_key_based_ids_are_versioned() {
+        let record = record("5", r#"{"a":[1]}"#, 9);
+        let by_key =
+            "{'index':{'_index':'t','_id':'5','version':9,'version_type':'external'}}|{'a':[1]}|";
+        assert_eq!(lines(Confluent, &[], &record), by_key);
+        let by_place = "{'index':{'_index':'t','_id':'t+0+9'}}|{'a':[1]}|";
+        assert_eq!(lines(Confluent, &[("topic.key.ignore", "t")], &record), by_place);
+        let generated = "{'index':{'_index':'t'}}|{'a':[1]}|";
+        assert_eq!(lines(Confluent, &[("use.autogenerated.ids", "true")], &record), generated);
+        for (strategy, expected) in [("none", generated), ("record.key", by_key)] {
+            let pairs = [("key.ignore", "true"), ("key.ignore.id.strategy", strategy)];
+            assert_eq!(lines(Aiven, &pairs, &record), expected);
+        }
+        let pairs = [
+            ("data.stream.enabled", "true"),
+            ("routing.type", "value"),
+            ("routing.type.record.value.path", "/a/0"),
+        ];
+        let created =
+            "{'create':{'_index':'t','_id':'5','routing':'1'}}|{'a':[1],'@timestamp':1000}|";
+        assert_eq!(lines(Aiven, &pairs, &record), created);
+    }
+
+    #[test]
+    fn deletions_have_a_version_only_where_documents_have_one() {
+        let pairs = [("behavior.on.null.values", "delete"), ("write.method", "upsert")];
+        let tombstone = record("5", "null", 9);
+        let versioned =
+            "{'delete':{'_index':'t','_id':'5','version':9,'version_type':'external'}}|";
+        assert_eq!(lines(Confluent, &pairs[..1], &tombstone), versioned);
+        assert_eq!(lines(Confluent, &pairs, &tombstone), "{'delete':{'_index':'t','_id':'5'}}|");
+        assert_eq!(
+            lines(Confluent, &pairs, &record("5", "{}", 9)),
+            "{'update':{'_index':'t','_id':'5','retry_on_conflict':3}}|{'doc':{},'doc_as_upsert':true}|"
+        );
+        assert_eq!(lines(Confluent, &pairs, &record("null", "null", 9)), "");
+        assert_eq!(lines(Aiven, &[], &tombstone), "");
+        assert!(lines(Confluent, &[], &tombstone).contains("behavior.on.null.values"));
+    }
+
+    #[test]
+    fn records_without_an_id_or_a_version_are_invalid() {
+        for (key, expected) in
+            [("null", "not be null"), ("\"\"", "not be empty"), ("{}", "not MAP")]
+        {
+            assert!(lines(Aiven, &[], &record(key, "{}", 9)).contains(expected), "{key}");
+        }
+        let pairs = [("external.version.header", "v")];
+        let mut record = record("5", "{}", 9);
+        assert!(lines(Confluent, &pairs, &record).contains("no header 'v'"));
+        let header = |text| Header { key: "v".to_owned(), value: SchemaAndValue::string(text) };
+        record.headers = vec![header("1"), header("42")];
+        assert!(lines(Confluent, &pairs, &record).contains("'version':42"));
+    }
+}

@@ -1,0 +1,132 @@
+//! Database and connection errors.
+
+use std::fmt;
+use std::io;
+
+use ottla_connect_api::ConnectError;
+use ottla_tls::TlsFailure;
+
+/// A failure of a connection or statement.
+#[derive(Debug)]
+pub enum PgError {
+    Io(io::Error),
+    /// An error returned by the server, with its SQLSTATE.
+    Server {
+        code: String,
+        message: String,
+        detail: String,
+        hint: String,
+    },
+    /// An invalid or unexpected response.
+    Protocol(String),
+}
+
+impl PgError {
+    /// Creates a server error.
+    pub fn server(code: &str, message: &str) -> PgError {
+        PgError::Server {
+            code: code.to_owned(),
+            message: message.to_owned(),
+            detail: String::new(),
+            hint: String::new(),
+        }
+    }
+
+    /// Creates an error for an invalid or unexpected response.
+    pub fn protocol(message: &str) -> PgError {
+        PgError::Protocol(message.to_owned())
+    }
+
+    /// Sets a field of a server error, identified by its protocol type byte.
+    pub fn set(&mut self, field: u8, value: &str) {
+        let PgError::Server { code, message, detail, hint } = self else { return };
+        let target = match field {
+            b'C' => code,
+            b'M' => message,
+            b'D' => detail,
+            b'H' => hint,
+            _ => return,
+        };
+        value.clone_into(target);
+    }
+
+    /// Returns the SQLSTATE of a server error, or an empty string for other errors.
+    pub fn code(&self) -> &str {
+        match self {
+            PgError::Server { code, .. } => code,
+            _ => "",
+        }
+    }
+
+    /// Returns true if the connection may succeed with encryption switched on or off, because no
+    /// `pg_hba.conf` rule allowed it or TLS failed.
+    pub(crate) fn is_about_encryption(&self) -> bool {
+        match self {
+            PgError::Io(error) => TlsFailure::of(error).is_some(),
+            PgError::Server { code, .. } => code == "28000",
+            PgError::Protocol(_) => false,
+        }
+    }
+
+    /// Returns true if a retry may succeed, because the server is unreachable, starting up,
+    /// shutting down or overloaded.
+    pub(crate) fn is_transient(&self) -> bool {
+        match self {
+            PgError::Io(error) => TlsFailure::of(error).is_none(),
+            PgError::Server { code, .. } => {
+                // Connection errors, insufficient resources, deadlocks and shutdown.
+                const CLASSES: [&str; 4] = ["08", "53", "40", "57P"];
+                // A former primary after a failover, a statement timeout, an object in use, and a
+                // table or column that a migration is replacing. The next attempt reloads the
+                // metadata.
+                const CODES: [&str; 6] = ["25006", "57014", "55006", "55P03", "42P01", "42703"];
+                CLASSES.iter().any(|class| code.starts_with(class))
+                    || CODES.contains(&code.as_str())
+            }
+            PgError::Protocol(_) => false,
+        }
+    }
+
+    /// Converts the error to a retriable or fatal task error.
+    pub fn into_connect(self, action: &str) -> ConnectError {
+        let message = format!("{action}: {self}");
+        if self.is_transient() {
+            return ConnectError::retriable(message);
+        }
+        let cause = ConnectError::of_class("org.postgresql.util.PSQLException", self.to_string());
+        ConnectError::connect(message).caused_by(cause)
+    }
+}
+
+/// Returns a function that converts an error to a task error, with `action` as context.
+pub fn failed(action: &str) -> impl FnOnce(PgError) -> ConnectError + use<> {
+    let action = action.to_owned();
+    move |error| error.into_connect(&action)
+}
+
+impl From<io::Error> for PgError {
+    fn from(error: io::Error) -> PgError {
+        PgError::Io(error)
+    }
+}
+
+impl fmt::Display for PgError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            PgError::Io(error) => write!(out, "{error}"),
+            PgError::Protocol(message) => out.write_str(message),
+            PgError::Server { code, message, detail, hint } => {
+                write!(out, "{message} (SQLSTATE {code})")?;
+                if !detail.is_empty() {
+                    write!(out, ", detail: {detail}")?;
+                }
+                if !hint.is_empty() {
+                    write!(out, ", hint: {hint}")?;
+                }
+                Ok(())
+            }
+        }
+    }
+}
+
+impl std::error::Error for PgError {}

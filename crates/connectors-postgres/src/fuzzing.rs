@@ -1,0 +1,20 @@
+//! Entry point for fuzzing the replication stream parser.
+
+use crate::source::arrays;
+use crate::source::pgoutput::{self, Cell, Message, Piece};
+
+/// Reads a message of PostgreSQL's replication stream, and the arrays in a new row. Returns true if it is valid.
+pub fn pgoutput(bytes: &[u8]) -> bool {
+    let message = match pgoutput::piece(bytes) {
+        Some(Piece::Change { message, .. }) => pgoutput::message(message),
+        other => return other.is_some(),
+    };
+    if let Some(Message::Insert { new, .. } | Message::Update { new, .. }) = &message {
+        for cell in new {
+            if let Cell::Text(text) = cell {
+                arrays::parse(text, ',');
+            }
+        }
+    }
+    message.is_some()
+}

@@ -1,0 +1,258 @@
+//! Catalog queries for a database's types, tables and replication state.
+
+use super::events::{Column, TableDefinition};
+use super::pgoutput::Lsn;
+use super::publication::{Listed, Publication};
+use super::types::{PgType, PgTypes};
+use crate::connection::{Connection, Row, RowColumn};
+use crate::error::PgError;
+
+/// Quotes a SQL string literal.
+pub fn literal(text: &str) -> String {
+    // Backslashes need no escaping: `standard_conforming_strings` has been on by default since
+    // PostgreSQL 9.1.
+    format!("'{}'", text.replace('\'', "''"))
+}
+
+/// Quotes a SQL identifier.
+pub fn identifier(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+fn text(row: &Row, index: usize) -> String {
+    row.get(index).cloned().flatten().unwrap_or_default()
+}
+
+fn number<T: std::str::FromStr + Default>(row: &Row, index: usize) -> T {
+    text(row, index).parse().unwrap_or_default()
+}
+
+/// Loads all types.
+pub async fn types(connection: &mut Connection) -> Result<PgTypes, PgError> {
+    let rows = connection
+        .query("SELECT oid, typname, CASE WHEN typcategory = 'A' THEN typelem ELSE 0 END, typbasetype, typtypmod FROM pg_type")
+        .await?;
+    let mut types: PgTypes = rows
+        .iter()
+        .map(|row| {
+            let found = PgType {
+                name: text(row, 1),
+                element: number(row, 2),
+                base: (number(row, 3), number(row, 4)),
+                labels: Vec::new(),
+            };
+            (number(row, 0), found)
+        })
+        .collect();
+    let labels = "SELECT enumtypid, enumlabel FROM pg_enum ORDER BY enumtypid, enumsortorder";
+    for row in connection.query(labels).await? {
+        if let Some(found) = types.get_mut(&number(&row, 0)) {
+            found.labels.push(text(&row, 1));
+        }
+    }
+    Ok(types)
+}
+
+/// Lists the relations with these `relkind` codes, sorted by schema and name. `r` is a table and
+/// `p` is a partitioned table.
+pub async fn relations(
+    connection: &mut Connection,
+    kinds: &[char],
+) -> Result<Vec<Listed>, PgError> {
+    let kinds: Vec<String> = kinds.iter().map(|kind| format!("'{kind}'")).collect();
+    let rows = connection
+        .query(&format!(
+            "WITH RECURSIVE tree AS (\
+               SELECT oid AS root, oid AS part FROM pg_class WHERE relkind = 'p' AND NOT relispartition \
+               UNION ALL SELECT root, inhrelid FROM tree JOIN pg_inherits ON inhparent = part) \
+             SELECT n.nspname, c.relname, c.relkind = 'p', rn.nspname, r.relname \
+             FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
+             LEFT JOIN tree ON part = c.oid LEFT JOIN pg_class r ON r.oid = root \
+             LEFT JOIN pg_namespace rn ON rn.oid = r.relnamespace \
+             WHERE c.relkind IN ({}) AND c.relpersistence = 'p' AND n.nspname <> 'information_schema' \
+             AND n.nspname !~ '^pg_' ORDER BY 1, 2",
+            kinds.join(", ")
+        ))
+        .await?;
+    let listed = |row: &Row| Listed {
+        schema: text(row, 0),
+        name: text(row, 1),
+        is_partitioned: text(row, 2) == "t",
+        root: row.get(3).is_some_and(Option::is_some).then(|| (text(row, 3), text(row, 4))),
+    };
+    Ok(rows.iter().map(listed).collect())
+}
+
+/// Returns a table's current definition. The key is the primary key or else a unique index on plain
+/// columns.
+pub async fn table(
+    connection: &mut Connection,
+    schema: &str,
+    name: &str,
+) -> Result<TableDefinition, PgError> {
+    let oid = literal(&format!("{}.{}", identifier(schema), identifier(name)));
+    let generated = "to_jsonb(a) ->> 'attgenerated'";
+    let rows = connection
+        .query(&format!(
+            "SELECT a.attname, a.atttypid, a.atttypmod, a.attnotnull, pg_get_expr(d.adbin, d.adrelid) \
+             FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum \
+             WHERE a.attrelid = to_regclass({oid}) AND a.attnum > 0 AND NOT a.attisdropped \
+             AND coalesce({generated}, '') = '' ORDER BY a.attnum"
+        ))
+        .await?;
+    let column = |row: &Row| Column {
+        name: text(row, 0),
+        type_id: number(row, 1),
+        modifier: number(row, 2),
+        is_required: text(row, 3) == "t",
+        default: row.get(4).cloned().flatten(),
+    };
+    let columns = rows.iter().map(column).collect();
+    let key = connection
+        .query(&format!(
+            "SELECT a.attname FROM (\
+               SELECT i.* FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid \
+               WHERE i.indrelid = to_regclass({oid}) AND i.indisunique AND i.indisvalid \
+               AND i.indpred IS NULL AND i.indexprs IS NULL \
+               ORDER BY i.indisprimary DESC, i.indisreplident DESC, c.relname LIMIT 1) i \
+             CROSS JOIN unnest(i.indkey) WITH ORDINALITY AS k(attnum, place) \
+             JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = k.attnum \
+             WHERE k.place <= coalesce((to_jsonb(i) ->> 'indnkeyatts')::int, i.indnatts) ORDER BY k.place"
+        ))
+        .await?;
+    Ok(TableDefinition {
+        schema: schema.to_owned(),
+        name: name.to_owned(),
+        columns,
+        key: key.iter().map(|row| text(row, 0)).collect(),
+    })
+}
+
+/// Checks the table (or its leaf partitions) and returns the tables whose replica identity is not
+/// `identity`, a SQL clause such as `FULL`.
+pub(crate) async fn other_identities(
+    connection: &mut Connection,
+    table: &Listed,
+    identity: &str,
+) -> Result<Vec<String>, PgError> {
+    let name = literal(&format!("{}.{}", identifier(&table.schema), identifier(&table.name)));
+    let rows = connection
+        .query(&format!(
+            "WITH RECURSIVE tree AS (SELECT to_regclass({name})::oid AS part \
+               UNION ALL SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = part) \
+             SELECT c.oid::regclass FROM tree JOIN pg_class c ON c.oid = part \
+             LEFT JOIN pg_index i ON i.indrelid = c.oid AND i.indisreplident \
+             WHERE c.relkind = 'r' AND {} <> CASE c.relreplident WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' \
+             WHEN 'd' THEN 'DEFAULT' ELSE 'USING INDEX ' || coalesce((SELECT relname FROM pg_class WHERE oid = i.indexrelid), '') END",
+            literal(&identity.replace('"', ""))
+        ))
+        .await?;
+    Ok(rows.iter().map(|row| text(row, 0)).collect())
+}
+
+/// Returns the result columns of a query.
+pub async fn columns_of(connection: &mut Connection, sql: &str) -> Result<Vec<Column>, PgError> {
+    let described = connection.describe(sql).await?;
+    let origins: Vec<String> = described
+        .iter()
+        .map(|column| format!("({}, {})", column.origin.0, column.origin.1))
+        .collect();
+    let required = if origins.is_empty() {
+        Vec::new()
+    } else {
+        let sql = format!(
+            "SELECT attrelid, attnum FROM pg_attribute WHERE attnotnull AND (attrelid, attnum) IN ({})",
+            origins.join(", ")
+        );
+        connection.query(&sql).await?
+    };
+    let is_required =
+        |origin: (u32, i16)| required.iter().any(|row| (number(row, 0), number(row, 1)) == origin);
+    let column = |column: RowColumn| Column {
+        is_required: is_required(column.origin),
+        name: column.name,
+        type_id: column.type_id,
+        modifier: column.modifier,
+        default: None,
+    };
+    Ok(described.into_iter().map(column).collect())
+}
+
+/// A replication slot.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Slot {
+    pub plugin: String,
+    pub database: String,
+    /// Whether the server has removed WAL that the slot needs.
+    pub is_lost: bool,
+    /// Everything before this LSN was confirmed or predates the slot.
+    pub confirmed: Lsn,
+    /// ID of the server process that is streaming from the slot.
+    pub reader: Option<String>,
+}
+
+/// Looks up a replication slot by name.
+pub(crate) async fn slot(connection: &mut Connection, name: &str) -> Result<Option<Slot>, PgError> {
+    let rows = connection
+        .query(&format!(
+            "SELECT plugin, database, to_jsonb(s) ->> 'wal_status', confirmed_flush_lsn, active_pid \
+             FROM pg_replication_slots s WHERE slot_name = {}",
+            literal(name)
+        ))
+        .await?;
+    Ok(rows.first().map(|row| Slot {
+        plugin: text(row, 0),
+        database: text(row, 1),
+        is_lost: text(row, 2) == "lost",
+        confirmed: Lsn::parse(&text(row, 3)).unwrap_or_default(),
+        reader: row.get(4).cloned().flatten(),
+    }))
+}
+
+/// Returns the name and address of a WAL sender's client, if its last reply was after `since`
+/// (server time). Always `None` before PostgreSQL 12.
+pub async fn reader(
+    connection: &mut Connection,
+    pid: &str,
+    since: &str,
+) -> Result<Option<String>, PgError> {
+    let rows = connection
+        .query(&format!(
+            "SELECT coalesce(nullif(application_name, ''), 'a client'), coalesce(host(client_addr), 'this host') \
+             FROM pg_stat_replication r WHERE pid = {} AND (to_jsonb(r) ->> 'reply_time')::timestamptz > {}",
+            literal(pid),
+            literal(since)
+        ))
+        .await?;
+    Ok(rows.first().map(|row| format!("{} at {}", text(row, 0), text(row, 1))))
+}
+
+/// Returns the first value of a query's result, or an empty string.
+pub async fn value(connection: &mut Connection, sql: &str) -> Result<String, PgError> {
+    let rows = connection.query(sql).await?;
+    Ok(rows.first().map(|row| text(row, 0)).unwrap_or_default())
+}
+
+/// Looks up a publication by name.
+pub(crate) async fn publication(
+    connection: &mut Connection,
+    name: &str,
+) -> Result<Option<Publication>, PgError> {
+    let name = literal(name);
+    let found = connection
+        .query(&format!(
+            "SELECT puballtables, to_jsonb(p) ->> 'pubviaroot' FROM pg_publication p WHERE pubname = {name}"
+        ))
+        .await?;
+    let Some(found) = found.first() else { return Ok(None) };
+    let tables = connection
+        .query(&format!(
+            "SELECT schemaname, tablename FROM pg_publication_tables WHERE pubname = {name}"
+        ))
+        .await?;
+    Ok(Some(Publication {
+        has_all_tables: text(found, 0) == "t",
+        is_by_root: text(found, 1) == "true",
+        tables: tables.iter().map(|row| (text(row, 0), text(row, 1))).collect(),
+    }))
+}

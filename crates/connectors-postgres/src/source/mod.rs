@@ -1,0 +1,183 @@
+//! `PostgresSource`: captures tables and their changes through logical decoding, as Debezium
+//! events.
+//!
+//! # Layout
+//! - `keys`, `config`: settings with Debezium's names, in addition to the shared CDC settings
+//! - `reader`: connections, batches, and retries while the database is unavailable
+//! - `preparation`: the publication and the replication slot
+//! - `changes`: the replication stream
+//! - `snapshot`: the initial snapshot
+//! - `chunks`: signals and incremental snapshots
+//! - `timeline`: detects changes that were lost in a failover
+//! - `commits`: streamed transactions that queries must be able to see
+//! - `catalog`: queries for types, tables and slots
+//! - `publication` (pure): the captured tables and the names under which their changes are
+//!   published
+//! - `definition` (pure): table definitions at the time of a change
+//! - `pgoutput`, `position` (pure): stream messages and offsets
+//! - `events`, `types`, `arrays`, `shapes`, `vectors` (pure): events and their values
+
+pub(crate) mod arrays;
+pub mod catalog;
+mod changes;
+mod chunks;
+mod commits;
+mod config;
+mod definition;
+mod events;
+mod keys;
+pub(crate) mod pgoutput;
+mod position;
+mod preparation;
+mod publication;
+mod reader;
+pub mod shapes;
+mod snapshot;
+mod timeline;
+pub mod types;
+pub mod vectors;
+
+use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::json::Json;
+use ottla_connect_api::{
+    BoxFuture, ConnectError, Connector, RecordPlace, SourceConnector, SourceOffsets, SourceRecord,
+    SourceTask,
+};
+use ottla_connectors_cdc::signals::Lists;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+
+use self::chunks::Signals;
+use self::config::SourceConfig;
+use self::position::Position;
+use self::reader::{Batch, Reader};
+
+/// Maximum number of batches queued for the worker.
+const BATCHES_MAX: usize = 2;
+
+/// Debezium's `PostgresConnector`.
+pub struct PostgresSource;
+
+impl Connector for PostgresSource {
+    fn class(&self) -> &'static str {
+        "io.debezium.connector.postgresql.PostgresConnector"
+    }
+
+    fn task_class(&self) -> &'static str {
+        "io.debezium.connector.postgresql.PostgresConnectorTask"
+    }
+
+    fn version(&self) -> &'static str {
+        ottla_connectors_common::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        keys::definition()
+    }
+
+    fn has_key(&self, name: &str) -> bool {
+        ottla_connectors_cdc::keys::is_open_key(name)
+    }
+
+    fn makes_clients(&self) -> bool {
+        true
+    }
+
+    fn task_configs(
+        &self,
+        config: &Properties,
+        _tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        // A slot can have only one reader.
+        Ok(vec![config.clone()])
+    }
+}
+
+impl SourceConnector for PostgresSource {
+    fn start<'a>(
+        &'a self,
+        config: &'a Properties,
+        offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
+        Box::pin(async move {
+            let config = SourceConfig::new(config)?;
+            let partition = config.cdc.partition();
+            let offset = offsets.offset(&partition);
+            let position = offset.as_ref().and_then(Position::from_json);
+            let signals = Signals::start(&config.cdc, offset.as_ref())?;
+            let lists = signals.lists();
+            let (committed, commits) = watch::channel(position.clone());
+            let (sender, batches) = mpsc::channel(BATCHES_MAX);
+            let mut background = JoinSet::new();
+            background.spawn(Reader::new(config, position, signals, commits, sender).run());
+            let passed = None;
+            Ok(Box::new(PostgresTask {
+                partition,
+                batches,
+                passed,
+                lists,
+                committed,
+                _background: background,
+            }) as Box<dyn SourceTask>)
+        })
+    }
+
+    fn exactly_once(&self, _config: &Properties) -> Option<bool> {
+        // An interrupted initial snapshot starts over, as in Debezium.
+        Some(true)
+    }
+
+    fn check_offset(&self, _partition: &Json, offset: &Json) -> Result<(), ConnectError> {
+        if offset.is_null() || Position::from_json(offset).is_some() {
+            return Ok(());
+        }
+        Err(ConnectError::connect("Offset objects should either be null or contain the key 'lsn'"))
+    }
+}
+
+struct PostgresTask {
+    partition: Json,
+    batches: mpsc::Receiver<Result<Batch, ConnectError>>,
+    /// Offset reached after the last records were returned.
+    passed: Option<Json>,
+    lists: Lists,
+    committed: watch::Sender<Option<Position>>,
+    /// Aborts the reader when the task is dropped.
+    _background: JoinSet<()>,
+}
+
+impl SourceTask for PostgresTask {
+    fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
+        Box::pin(async move {
+            match self.batches.recv().await {
+                Some(batch) => {
+                    let Batch { records, passed } = batch?;
+                    self.passed = passed;
+                    Ok(records)
+                }
+                None => Err(ConnectError::connect("the database reader stopped unexpectedly")),
+            }
+        })
+    }
+
+    fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
+        let passed = self.passed.take();
+        passed.map(|offset| (self.partition.clone(), offset)).into_iter().collect()
+    }
+
+    fn written_out(&self, partition: Json, offset: Json) -> (Json, Json) {
+        (partition, self.lists.written_out(offset))
+    }
+
+    fn acknowledged(&mut self, _partition: &Json, offset: &Json, _place: Option<&RecordPlace>) {
+        self.lists.acknowledged(offset);
+    }
+
+    fn committed<'a>(&'a mut self, offsets: &'a [(Json, Json)]) -> BoxFuture<'a, ()> {
+        let last = offsets.last().and_then(|(_, offset)| Position::from_json(offset));
+        if let Some(position) = last {
+            self.committed.send_replace(Some(position));
+        }
+        Box::pin(std::future::ready(()))
+    }
+}

@@ -1,0 +1,213 @@
+//! Positions in the replication stream, stored in Debezium's offset format. Pure.
+
+use ottla_connect_api::json::Json;
+use ottla_connectors_cdc::envelope::Operation;
+
+use super::pgoutput::Lsn;
+
+/// Initial snapshot state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Snapshot {
+    Running,
+    /// The last record of the snapshot has been emitted.
+    Done,
+}
+
+/// The position after an event.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Position {
+    /// LSN of the event itself.
+    pub lsn: Lsn,
+    pub transaction: i64,
+    pub commit_us: i64,
+    /// End of the last fully read transaction. Everything before it has been processed.
+    pub last_commit: Option<Lsn>,
+    /// Number of events with this `lsn`, up to and including this event. Many rows can share one
+    /// LSN.
+    pub same_lsn: i64,
+    /// The event's operation, or `COMMIT`.
+    pub message: Option<String>,
+    pub snapshot: Option<Snapshot>,
+    /// The slot, which has not been confirmed beyond this position. Missing in offsets written by
+    /// Debezium or by version 0.1.0.
+    pub slot: Option<String>,
+    /// LSN of a snapshot that was taken ahead of the stream's position. The snapshot covers all
+    /// earlier changes except deletes.
+    pub copied: Option<Lsn>,
+    /// Timeline that the LSNs belong to. Offsets of Debezium and offsets that were read from a standby lack it.
+    pub timeline: Option<u32>,
+}
+
+impl Position {
+    /// Parses a stored offset. Returns `None` if it has no LSN.
+    pub fn from_json(json: &Json) -> Option<Position> {
+        let number = |name: &str| json.get(name).and_then(Json::as_i64);
+        let lsn = |name: &str| number(name).map(|number| Lsn(number as u64));
+        let flag = |name: &str| matches!(json.get(name), Some(Json::Boolean(true)));
+        let is_done = flag("snapshot_completed") || flag("last_snapshot_record");
+        // Debezium's offsets may also have `true` here.
+        let snapshot = json.get("snapshot").filter(|value| !matches!(value, Json::Null));
+        Some(Position {
+            lsn: lsn("lsn")?,
+            transaction: number("txId").unwrap_or(0),
+            commit_us: number("ts_usec").unwrap_or(0),
+            last_commit: lsn("lsn_commit"),
+            same_lsn: number("lsn_events_processed").unwrap_or(0),
+            message: json.get("messageType").and_then(Json::as_str).map(str::to_owned),
+            snapshot: snapshot.map(|_| if is_done { Snapshot::Done } else { Snapshot::Running }),
+            slot: json.get("slot").and_then(Json::as_str).map(str::to_owned),
+            copied: lsn("copied"),
+            timeline: number("timeline").and_then(|timeline| u32::try_from(timeline).ok()),
+        })
+    }
+
+    /// Serializes the offset for storage.
+    pub fn to_json(&self) -> Json {
+        let lsn = |lsn: Lsn| Json::Integer(lsn.0 as i64);
+        let mut members: Vec<(&str, Json)> = Vec::new();
+        let slot = self.slot.as_deref().map(|slot| ("slot", slot.into()));
+        let copied = self.copied.map(|place| ("copied", lsn(place)));
+        let timeline = self.timeline.map(|timeline| ("timeline", i64::from(timeline).into()));
+        if let Some(snapshot) = self.snapshot {
+            let is_done = snapshot == Snapshot::Done;
+            members.push(("last_snapshot_record", is_done.into()));
+            members.push(("lsn", lsn(self.lsn)));
+            members.push(("txId", self.transaction.into()));
+            members.push(("ts_usec", self.commit_us.into()));
+            members.push(("snapshot", "INITIAL".into()));
+            members.push(("snapshot_completed", is_done.into()));
+            members.extend(slot.into_iter().chain(copied).chain(timeline));
+            return Json::object(members);
+        }
+        members.push(("lsn_proc", lsn(self.lsn)));
+        if self.same_lsn > 0 {
+            members.push(("lsn_events_processed", self.same_lsn.into()));
+        }
+        members.extend(self.message.as_deref().map(|message| ("messageType", message.into())));
+        members.extend(self.last_commit.map(|commit| ("lsn_commit", lsn(commit))));
+        members.push(("lsn", lsn(self.lsn)));
+        members.push(("txId", self.transaction.into()));
+        members.push(("ts_usec", self.commit_us.into()));
+        members.extend(slot.into_iter().chain(copied).chain(timeline));
+        Json::object(members)
+    }
+
+    /// Returns the LSN from which the server must resume streaming.
+    pub fn start(&self) -> Lsn {
+        match self.snapshot {
+            Some(_) => self.lsn,
+            // Without a commit, the slot's own position applies.
+            None => self.last_commit.unwrap_or_default(),
+        }
+    }
+
+    /// Returns the position after the next event.
+    fn after(&self, lsn: Lsn, operation: Operation) -> Position {
+        let is_same = self.snapshot.is_none() && self.lsn == lsn;
+        Position {
+            lsn,
+            same_lsn: if is_same { self.same_lsn + 1 } else { 1 },
+            message: Some(operation.name().to_owned()),
+            snapshot: None,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the position after the next event, which is part of a transaction.
+    pub fn within(
+        &self,
+        transaction: i64,
+        commit_us: i64,
+        lsn: Lsn,
+        operation: Operation,
+    ) -> Position {
+        Position {
+            transaction,
+            commit_us,
+            // After an initial snapshot, everything before its LSN has been processed.
+            last_commit: self.last_commit.or(self.snapshot.map(|_| self.lsn)),
+            ..self.after(lsn, operation)
+        }
+    }
+
+    /// Returns the position after a transaction.
+    pub fn committed(&self, end: Lsn) -> Position {
+        Position {
+            lsn: end,
+            last_commit: Some(end),
+            same_lsn: 0,
+            message: Some("COMMIT".to_owned()),
+            snapshot: None,
+            copied: self.copied.filter(|place| *place > end),
+            ..self.clone()
+        }
+    }
+}
+
+/// Detects the duplicate events of a partly read transaction, which the server resends from its
+/// start.
+#[derive(Clone, Debug)]
+pub struct Repetition {
+    transaction: i64,
+    lsn: Lsn,
+    same_lsn: i64,
+}
+
+impl Repetition {
+    /// Treats the events up to `position` as already read. Returns `None` unless the position is
+    /// inside a transaction.
+    pub fn new(position: &Position) -> Option<Repetition> {
+        let is_within = position.snapshot.is_none() && position.same_lsn > 0;
+        is_within.then_some(Repetition {
+            transaction: position.transaction,
+            lsn: position.lsn,
+            same_lsn: position.same_lsn,
+        })
+    }
+
+    /// Returns true if the next event has already been read.
+    pub fn is_known(&mut self, transaction: i64, lsn: Lsn) -> bool {
+        if transaction != self.transaction || lsn > self.lsn {
+            return false;
+        }
+        if lsn < self.lsn {
+            return true;
+        }
+        self.same_lsn -= 1;
+        self.same_lsn >= 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn offsets_of_debezium_are_read_and_written() {
+        for text in [
+            r#"{"last_snapshot_record":false,"lsn":22305912,"txId":737,"ts_usec":1797823582843538,"snapshot":"INITIAL","snapshot_completed":false}"#,
+            r#"{"lsn_proc":22306864,"lsn_events_processed":1,"messageType":"INSERT","lsn_commit":22306696,"lsn":22306864,"txId":742,"ts_usec":1797823594854422}"#,
+            r#"{"lsn_proc":27582976,"messageType":"COMMIT","lsn_commit":27582976,"lsn":27582976,"txId":769,"ts_usec":1797823713124959}"#,
+            r#"{"lsn_proc":5,"messageType":"COMMIT","lsn_commit":5,"lsn":5,"txId":7,"ts_usec":1,"slot":"debezium"}"#,
+            r#"{"last_snapshot_record":true,"lsn":5,"txId":7,"ts_usec":1,"snapshot":"INITIAL","snapshot_completed":true,"slot":"debezium","copied":9,"timeline":2}"#,
+        ] {
+            let json = Json::parse(text.as_bytes()).expect("JSON");
+            let position = Position::from_json(&json).expect("a place");
+            assert_eq!(position.to_json().to_string(), text);
+        }
+        assert_eq!(Position::from_json(&Json::Null), None);
+    }
+
+    #[test]
+    fn events_of_a_transaction_read_in_part_are_known() {
+        let begun = Position { transaction: 7, ..Position::default() };
+        let first = begun.after(Lsn(10), Operation::Create);
+        let third = first.after(Lsn(20), Operation::Create).after(Lsn(20), Operation::Create);
+        assert_eq!(third.same_lsn, 2);
+        let mut repetition = Repetition::new(&third).expect("within a transaction");
+        let known = [(7, 10), (7, 20), (7, 20), (7, 20), (7, 30), (8, 5)]
+            .map(|(transaction, lsn)| repetition.is_known(transaction, Lsn(lsn)));
+        assert_eq!(known, [true, true, true, false, false, false]);
+        assert!(Repetition::new(&third.committed(Lsn(30))).is_none());
+    }
+}

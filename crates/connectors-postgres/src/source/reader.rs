@@ -1,0 +1,171 @@
+//! Reads from a database for the lifetime of a task: first a snapshot, then the changes.
+//!
+//! The reader's position outlives its connections, so a new connection resumes where the previous
+//! one ended.
+
+use ottla_connect_api::json::Json;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, SourceRecord};
+use ottla_connectors_cdc::attempts::{Attempts, SnapshotFailures};
+use tokio::sync::{mpsc, watch};
+
+use super::catalog;
+use super::chunks::{Chunks, Signals};
+use super::config::{SnapshotMode, SourceConfig};
+use super::events::{MessageEvents, Table, TableDefinition};
+use super::position::Position;
+use super::preparation::Busy;
+use super::publication::Listed;
+use super::types::PgTypes;
+use crate::connection::{Connection, Purpose};
+use crate::error::failed;
+
+/// Records for the worker.
+#[derive(Default)]
+pub struct Batch {
+    pub records: Vec<SourceRecord>,
+    /// An offset that no record carries: a position past irrelevant WAL, or progress caused by
+    /// signals.
+    pub passed: Option<Json>,
+}
+
+/// The channel for batches, and for the error that fails the task.
+pub type Batches = mpsc::Sender<Result<Batch, ConnectError>>;
+
+/// Reads one database and tracks its progress.
+pub struct Reader {
+    pub(super) config: SourceConfig,
+    pub(super) out: Batches,
+    /// The latest committed offset.
+    pub(super) committed: watch::Receiver<Option<Position>>,
+    /// Position after the last event.
+    pub(super) position: Option<Position>,
+    /// Position of the last record.
+    pub(super) recorded: Option<Position>,
+    pub(super) batch: Vec<SourceRecord>,
+    pub(super) types: PgTypes,
+    pub(super) messages: MessageEvents,
+    pub(super) has_snapshot: bool,
+    pub(super) snapshot_failures: SnapshotFailures,
+    /// Whether changes to partitions are published under the root table's name.
+    pub(super) is_by_root: bool,
+    /// The captured tables.
+    pub(super) tables: Vec<Listed>,
+    /// Set while another client is using the slot.
+    pub(super) busy: Option<Busy>,
+    pub(super) signals: Signals,
+    pub(super) chunks: Chunks,
+}
+
+impl Reader {
+    /// A reader that continues after `position`.
+    pub fn new(
+        config: SourceConfig,
+        position: Option<Position>,
+        signals: Signals,
+        committed: watch::Receiver<Option<Position>>,
+        out: Batches,
+    ) -> Reader {
+        Reader {
+            messages: MessageEvents::new(&config.cdc.naming),
+            config,
+            out,
+            committed,
+            recorded: position.clone(),
+            position,
+            batch: Vec::new(),
+            types: PgTypes::new(),
+            has_snapshot: false,
+            snapshot_failures: SnapshotFailures::default(),
+            is_by_root: false,
+            tables: Vec::new(),
+            busy: None,
+            signals,
+            chunks: Chunks::default(),
+        }
+    }
+
+    /// Reads until the task stops or fails permanently.
+    pub async fn run(mut self) {
+        let mut attempts = Attempts::begin();
+        while let Err(error) = self.read().await {
+            if let Err(error) = attempts.pause(&self.config.cdc, error).await {
+                // The task may already have stopped.
+                let _ = self.out.send(Err(error)).await;
+                return;
+            }
+        }
+    }
+
+    /// Opens a connection for queries.
+    pub(super) async fn connect(&self) -> Result<Connection, ConnectError> {
+        let server = &self.config.server;
+        let context = format!("cannot connect to database {} on {}", server.database, server.host);
+        let mut queries =
+            Connection::open(server, Purpose::Queries).await.map_err(failed(&context))?;
+        if !self.config.cdc.first_statements.is_empty() {
+            let action = "cannot run database.initial.statements";
+            queries.query(&self.config.cdc.first_statements).await.map_err(failed(action))?;
+        }
+        Ok(queries)
+    }
+
+    async fn read(&mut self) -> Result<(), ConnectError> {
+        let mut queries = self.connect().await?;
+        self.types = catalog::types(&mut queries).await.map_err(failed("cannot read types"))?;
+        self.prepare(&mut queries).await?;
+        self.publish_signals(&mut queries).await?;
+        self.adapt(&mut queries).await?;
+        if self.config.snapshot_mode != SnapshotMode::InitialOnly {
+            self.check_free(&mut queries).await?;
+        }
+        if self.needs_snapshot(&mut queries).await? {
+            self.snapshot(&mut queries).await?;
+            self.has_snapshot = true;
+        }
+        if self.config.snapshot_mode == SnapshotMode::InitialOnly {
+            tracing::info!(
+                connector = self.config.cdc.name,
+                "the snapshot is complete, and snapshot.mode disables streaming"
+            );
+            return std::future::pending().await;
+        }
+        self.stream(&mut queries).await
+    }
+
+    /// Adds the records for one event. Only the last record's offset points past the event, so a
+    /// crash between them repeats them all.
+    pub(super) fn add(&mut self, records: Vec<ConnectRecord>, after: Position) {
+        let partition = self.config.cdc.partition();
+        let before = self.position.as_ref().map_or_else(|| after.to_json(), Position::to_json);
+        let last = records.len().saturating_sub(1);
+        for (index, record) in records.into_iter().enumerate() {
+            let offset = if index == last { after.to_json() } else { before.clone() };
+            let offset = self.signals.stamp(offset);
+            self.batch.push(SourceRecord { record, partition: partition.clone(), offset });
+            self.recorded = Some(after.clone());
+        }
+        self.position = Some(after);
+    }
+
+    /// Returns true if the batch is full.
+    pub(super) fn is_full(&self) -> bool {
+        self.batch.len() >= self.config.cdc.batch_max
+    }
+
+    /// Sends the batch, waiting while the worker is busy.
+    pub(super) async fn hand_over(&mut self) {
+        if !self.batch.is_empty() {
+            let batch = Batch { records: std::mem::take(&mut self.batch), passed: None };
+            if self.out.send(Ok(batch)).await.is_err() {
+                // The task has stopped, and this reader is about to be aborted.
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Creates the event builder for a table definition.
+    pub(super) fn events_of(&self, definition: &TableDefinition) -> Result<Table, ConnectError> {
+        Table::new(definition, &self.types, &self.config)
+    }
+}

@@ -1,0 +1,310 @@
+//! The initial snapshot: reads all tables as of one point in time, from which streaming then
+//! starts.
+
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connectors_cdc::attempts::now_ns;
+use ottla_connectors_cdc::envelope::{Boundary, Operation, snapshot_marker};
+use tokio::time::{Instant, sleep};
+
+use super::catalog::{self, Slot, identifier, literal};
+use super::config::SnapshotMode;
+use super::events::{Source, Table};
+use super::pgoutput::{Cell, Lsn};
+use super::position::{Position, Snapshot};
+use super::preparation::in_sql;
+use super::reader::Reader;
+use super::timeline;
+use crate::connection::{Connection, Purpose, Row};
+use crate::error::{PgError, failed};
+
+/// Timeout for one attempt to lock the tables. It is less than `deadlock_timeout`, after which the
+/// server may abort a transaction.
+const LOCK_ATTEMPT_MS: u64 = 400;
+/// Pause between two attempts.
+const LOCK_PAUSE: Duration = Duration::from_millis(100);
+/// SQLSTATE for a lock held by another transaction.
+const LOCKED: &str = "55P03";
+/// Lifts the server's time limits for the snapshot's transaction. They would end every attempt at the same table.
+const NO_TIME_LIMITS: &str = "SELECT set_config(name, '0', true) FROM pg_settings \
+    WHERE name IN ('statement_timeout', 'idle_in_transaction_session_timeout', 'transaction_timeout')";
+
+/// A row that is held back because its snapshot marker depends on the next row.
+struct Waiting {
+    table: usize,
+    row: Row,
+    is_first: bool,
+}
+
+impl Reader {
+    /// Reads all tables, creating the replication slot if it does not exist.
+    pub(super) async fn snapshot(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
+        let action = "cannot begin a consistent snapshot";
+        let mode = self.config.snapshot_mode;
+        let transaction = catalog::value(queries, "SELECT txid_current() % 4294967296").await;
+        let mut position = Position {
+            transaction: transaction.map_err(failed(action))?.parse().unwrap_or(0),
+            commit_us: now_ns() / 1000,
+            snapshot: Some(Snapshot::Running),
+            slot: Some(self.config.slot.clone()),
+            timeline: timeline::current(queries).await?,
+            ..Position::default()
+        };
+        let mut begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY".to_owned();
+        if mode == SnapshotMode::InitialOnly {
+            let lsn = catalog::value(queries, "SELECT pg_current_wal_lsn()").await;
+            position.lsn = Lsn::parse(&lsn.map_err(failed(action))?).unwrap_or_default();
+            queries.query(&begin).await.map_err(failed(action))?;
+        } else {
+            let known = self.check_slot(queries).await?;
+            let has_slot = known.is_some();
+            if has_slot && mode == SnapshotMode::NoData {
+                // Streaming starts at the slot's own position.
+                self.position =
+                    Some(Position { snapshot: Some(Snapshot::Done), slot: None, ..position });
+                return Ok(());
+            }
+            let mut replication = Connection::open(&self.config.server, Purpose::Replication)
+                .await
+                .map_err(failed("cannot connect for replication"))?;
+            // An existing slot cannot export a snapshot, so create a temporary slot for that.
+            let (slot, kind) = if has_slot {
+                (format!("ottla_copy_{:x}", now_ns()), " TEMPORARY")
+            } else {
+                (self.config.slot.clone(), "")
+            };
+            let needs_failover = self.config.slot_fails_over
+                && !has_slot
+                && fails_over(queries).await.map_err(failed(action))?;
+            let options =
+                if needs_failover { "(SNAPSHOT 'export', FAILOVER)" } else { "EXPORT_SNAPSHOT" };
+            let create = format!(
+                "CREATE_REPLICATION_SLOT {}{kind} LOGICAL pgoutput {options}",
+                identifier(&slot)
+            );
+            let refused = format!("cannot create replication slot {slot}");
+            let created = replication.query(&create).await.map_err(failed(&refused))?;
+            let column = |index: usize| {
+                let row = created.first();
+                row.and_then(|row| row.get(index).cloned().flatten()).unwrap_or_default()
+            };
+            position.lsn = Lsn::parse(&column(1)).unwrap_or_default();
+            // The snapshot does not cover rows that were emitted earlier and have since been
+            // deleted. Those deletes must still be streamed.
+            if let (Some(slot), Some(before)) = (known, &self.position) {
+                let from = slot.confirmed.max(before.start());
+                if from < position.lsn {
+                    position.copied = Some(position.lsn);
+                    position.lsn = from;
+                }
+            }
+            begin.push_str("; SET TRANSACTION SNAPSHOT ");
+            begin.push_str(&literal(&column(2)));
+            queries.query(&begin).await.map_err(failed(action))?;
+            // The transaction has imported the snapshot. Closing the connection drops a temporary
+            // slot.
+            replication.close().await;
+        }
+        if mode != SnapshotMode::NoData {
+            queries.query(NO_TIME_LIMITS).await.map_err(failed(action))?;
+            // Tables created while the slot waited for its consistent point have rows that the
+            // stream will not deliver.
+            self.list_tables(queries).await?;
+            self.lock(queries).await?;
+            let at = position.copied.unwrap_or(position.lsn);
+            tracing::info!(connector = self.config.cdc.name, %at, "initial snapshot: copy of all tables begins");
+            self.position = Some(position.clone());
+            let copied = self.copy(queries, &position).await;
+            self.snapshot_failures.check(copied)?;
+        }
+        queries.query("COMMIT").await.map_err(failed(action))?;
+        self.position = Some(Position { snapshot: Some(Snapshot::Done), ..position });
+        self.hand_over().await;
+        tracing::info!(connector = self.config.cdc.name, "initial snapshot completed");
+        Ok(())
+    }
+
+    /// Locks the tables against DDL until the snapshot ends. All locks are released between
+    /// attempts, because the server could otherwise abort another transaction to resolve a
+    /// deadlock.
+    async fn lock(&self, queries: &mut Connection) -> Result<(), ConnectError> {
+        if self.tables.is_empty() {
+            return Ok(());
+        }
+        let action = "cannot lock the tables";
+        let sql = format!(
+            "SAVEPOINT locks; SET LOCAL lock_timeout = '{LOCK_ATTEMPT_MS} ms'; \
+             LOCK TABLE {} IN ACCESS SHARE MODE; SET LOCAL lock_timeout = 0",
+            in_sql(&self.tables)
+        );
+        let begun = Instant::now();
+        while let Err(error) = queries.query(&sql).await {
+            if error.code() != LOCKED || begun.elapsed() > self.config.cdc.lock_timeout {
+                return Err(failed(action)(error));
+            }
+            queries.query("ROLLBACK TO locks").await.map_err(failed(action))?;
+            sleep(LOCK_PAUSE).await;
+        }
+        // A table that was rewritten after the snapshot was taken appears empty in it.
+        let rewritten = "SELECT string_agg(oid::regclass::text, ', ') FROM pg_class \
+                         WHERE relkind = 'r' AND relfilenode <> 0 AND relfilenode <> pg_relation_filenode(oid) \
+                         AND oid IN (SELECT relation FROM pg_locks WHERE pid = pg_backend_pid())";
+        let rewritten = catalog::value(queries, rewritten).await.map_err(failed(action))?;
+        if !rewritten.is_empty() {
+            let message =
+                format!("tables were rewritten while the snapshot was starting: {rewritten}");
+            return Err(ConnectError::retriable(message));
+        }
+        let replaced = self.replaced_tables(queries).await.map_err(failed(action))?;
+        if !replaced.is_empty() {
+            let message = format!(
+                "other tables were renamed to these names while the snapshot began: {replaced}"
+            );
+            return Err(ConnectError::retriable(message));
+        }
+        Ok(())
+    }
+
+    /// Lists the names that now belong to another table than in the snapshot, as after the cutover of an online schema change.
+    /// Reading them would return the rows that the other table had at the time of the snapshot.
+    async fn replaced_tables(&self, queries: &mut Connection) -> Result<String, PgError> {
+        let names = self
+            .tables
+            .iter()
+            .map(|table| format!("({}, {})", literal(&table.schema), literal(&table.name)));
+        // `pg_class` is read as of the snapshot, whereas `to_regclass` uses the current catalog.
+        let sql = format!(
+            "SELECT string_agg(n.nspname || '.' || c.relname, ', ') FROM (VALUES {}) AS listed (schema_name, table_name) \
+             JOIN pg_namespace n ON n.nspname = schema_name::name \
+             JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = table_name::name \
+             WHERE c.oid <> to_regclass(format('%I.%I', schema_name, table_name))",
+            names.collect::<Vec<_>>().join(", ")
+        );
+        catalog::value(queries, &sql).await
+    }
+
+    /// Returns the slot if it exists and is usable. Drops a slot whose WAL has been lost.
+    async fn check_slot(&self, queries: &mut Connection) -> Result<Option<Slot>, ConnectError> {
+        let name = &self.config.slot;
+        let slot = catalog::slot(queries, name).await.map_err(failed("cannot read the slot"))?;
+        let Some(slot) = slot else { return Ok(None) };
+        if slot.plugin != "pgoutput" || slot.database != self.config.server.database {
+            return Err(ConnectError::connect(format!(
+                "the replication slot {name} belongs to plugin {} and database {}. Set another slot.name",
+                slot.plugin, slot.database
+            )));
+        }
+        if slot.is_lost {
+            let sql = format!("SELECT pg_drop_replication_slot({})", literal(name));
+            queries.query(&sql).await.map_err(failed("cannot remove the lost slot"))?;
+            return Ok(None);
+        }
+        Ok(Some(slot))
+    }
+
+    async fn copy(
+        &mut self,
+        queries: &mut Connection,
+        position: &Position,
+    ) -> Result<(), ConnectError> {
+        let mut tables: Vec<(Table, Vec<String>)> = Vec::new();
+        let mut waiting: Option<Waiting> = None;
+        for listed in std::mem::take(&mut self.tables) {
+            let full = listed.full_name();
+            if !self.config.cdc.snapshot_tables.is_empty()
+                && !self.config.cdc.snapshot_tables.has(&full)
+            {
+                continue;
+            }
+            let action = format!("cannot read table {full}");
+            let unread = || failed(&action);
+            let definition =
+                catalog::table(queries, &listed.schema, &listed.name).await.map_err(unread())?;
+            let names: Vec<String> =
+                definition.columns.iter().map(|column| column.name.clone()).collect();
+            if names.is_empty() {
+                continue;
+            }
+            let columns: Vec<String> = names.iter().map(|name| identifier(name)).collect();
+            let table = format!("{}.{}", identifier(&listed.schema), identifier(&listed.name));
+            let rows = match self.config.cdc.selects.get(&full) {
+                Some(select) => format!("({select}) AS rows"),
+                // The rows of a partitioned table are stored in its partitions.
+                None if listed.is_partitioned => table,
+                None => format!("ONLY {table}"),
+            };
+            let declare = format!(
+                "DECLARE ottla_copy NO SCROLL CURSOR FOR SELECT {} FROM {rows}",
+                columns.join(", ")
+            );
+            queries.query(&declare).await.map_err(unread())?;
+            tables.push((self.events_of(&definition)?, names));
+            let table = tables.len() - 1;
+            let fetch = format!("FETCH {} FROM ottla_copy", self.config.fetch_rows);
+            let mut is_first = true;
+            loop {
+                let rows = queries.query(&fetch).await.map_err(unread())?;
+                if rows.is_empty() {
+                    break;
+                }
+                for row in rows {
+                    let next = Waiting { table, row, is_first };
+                    is_first = false;
+                    if let Some(ready) = waiting.replace(next) {
+                        let is_last = ready.table != table;
+                        self.add_row(&tables, ready, is_last, false, position)?;
+                    }
+                    if self.is_full() {
+                        self.hand_over().await;
+                    }
+                }
+            }
+            queries.query("CLOSE ottla_copy").await.map_err(unread())?;
+        }
+        match waiting {
+            Some(last) => self.add_row(&tables, last, true, true, position),
+            None => Ok(()),
+        }
+    }
+
+    fn add_row(
+        &mut self,
+        tables: &[(Table, Vec<String>)],
+        waiting: Waiting,
+        is_last_of_table: bool,
+        is_last: bool,
+        position: &Position,
+    ) -> Result<(), ConnectError> {
+        let first = Boundary {
+            in_table: waiting.is_first,
+            in_snapshot: waiting.is_first && waiting.table == 0,
+        };
+        let last = Boundary { in_table: is_last_of_table, in_snapshot: is_last };
+        let marker = snapshot_marker(first, last);
+        let (table, names) = &tables[waiting.table];
+        let cells: Vec<Cell> =
+            waiting.row.into_iter().map(|text| text.map_or(Cell::Null, Cell::Text)).collect();
+        let row = table.row(names, &cells, None)?;
+        let source = Source {
+            server: self.config.cdc.name.clone(),
+            database: self.config.server.database.clone(),
+            commit_us: position.commit_us,
+            transaction: position.transaction,
+            lsn: position.copied.unwrap_or(position.lsn),
+            last_commit: None,
+            snapshot: marker,
+        };
+        let source = table.source(&source);
+        let event = table.events.event(Operation::Read, None, Some(row), source, now_ns());
+        let snapshot = if is_last { Snapshot::Done } else { Snapshot::Running };
+        self.add(vec![event], Position { snapshot: Some(snapshot), ..position.clone() });
+        Ok(())
+    }
+}
+
+/// Returns true if the server supports failover slots.
+async fn fails_over(queries: &mut Connection) -> Result<bool, PgError> {
+    let version = catalog::value(queries, "SHOW server_version_num").await?;
+    Ok(version.parse::<u32>().is_ok_and(|version| version >= 170_000))
+}

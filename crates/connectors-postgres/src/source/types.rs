@@ -1,0 +1,285 @@
+//! Maps columns to Debezium's schemas and values. Pure.
+//!
+//! PostgreSQL sends every value as text. A [`Kind`] holds a type's event schema and parses that
+//! text.
+//!
+//! # Layout
+//! - [`read`]: parses values
+//! - [`stand_ins`]: substitutes for missing values, and column defaults
+
+mod read;
+mod stand_ins;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_connect_api::data::{Field, Schema, SchemaType};
+use ottla_connectors_cdc::forms::{self, Unit, decimal_schema, named};
+pub use ottla_connectors_cdc::forms::{BinaryMode, DecimalMode, TimeMode};
+
+use super::{shapes, vectors};
+
+/// Settings that select how types are represented.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Modes {
+    pub decimal: DecimalMode,
+    pub time: TimeMode,
+    pub binary: BinaryMode,
+    /// `interval.handling.mode=string`.
+    pub text_intervals: bool,
+    /// `include.unknown.datatypes`.
+    pub with_unknown: bool,
+    /// `hstore.handling.mode=map`.
+    pub maps_hstore: bool,
+    /// `money.fraction.digits`
+    pub money_digits: i32,
+}
+
+/// A type from `pg_type`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PgType {
+    pub name: String,
+    /// Element type of an array; 0 for other types.
+    pub element: u32,
+    /// Base type and modifier of a domain; the base type is 0 for other types.
+    pub base: (u32, i32),
+    /// Labels of an enumeration.
+    pub labels: Vec<String>,
+}
+
+/// All types by OID.
+pub type PgTypes = BTreeMap<u32, PgType>;
+
+/// A column's schema and the parser for its values.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Kind {
+    /// The schema of a non-null value, or the field's schema once `within` has been called.
+    pub schema: Arc<Schema>,
+    form: Form,
+    /// Name of the type, with domains resolved to their base type.
+    name: String,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum Form {
+    Boolean,
+    Int16,
+    Int32,
+    Int64,
+    Float32,
+    Float64,
+    Text,
+    Binary(BinaryMode),
+    Decimal(i32),
+    VariableDecimal,
+    /// Holds the mode and the number of fractional digits.
+    Money(DecimalMode, i32),
+    Date(Unit),
+    Time(Unit),
+    Timestamp(Unit),
+    ZonedTimestamp(usize),
+    ZonedTime,
+    Interval,
+    IntervalText,
+    Bits,
+    Shape,
+    Vector,
+    Hstore,
+    /// An `hstore` represented as a map of strings.
+    HstoreMap,
+    Array(Box<Kind>),
+}
+
+/// Length reported for an unbounded bit string.
+const UNLIMITED: i32 = i32::MAX;
+
+/// Element types for which arrays are supported.
+const IN_ARRAYS: [&str; 36] = [
+    "int2",
+    "int4",
+    "int8",
+    "oid",
+    "char",
+    "varchar",
+    "text",
+    "bpchar",
+    "inet",
+    "cidr",
+    "macaddr",
+    "macaddr8",
+    "tsrange",
+    "tstzrange",
+    "daterange",
+    "int4range",
+    "numrange",
+    "int8range",
+    "numeric",
+    "float4",
+    "float8",
+    "bool",
+    "date",
+    "uuid",
+    "json",
+    "jsonb",
+    "time",
+    "timetz",
+    "timestamp",
+    "timestamptz",
+    "bytea",
+    "citext",
+    "ltree",
+    "hstore",
+    "geometry",
+    "geography",
+];
+
+fn variable_decimal_schema() -> Schema {
+    let fields = vec![
+        Field::new("scale", Schema::new(SchemaType::Int32)),
+        Field::new("value", Schema::new(SchemaType::Bytes)),
+    ];
+    Schema {
+        version: Some(1),
+        doc: Some("Variable scaled decimal".to_owned()),
+        ..Schema::structure(fields).named("io.debezium.data.VariableScaleDecimal")
+    }
+}
+
+impl Kind {
+    /// Creates the converter for a column. Returns `None` for types that are omitted from events.
+    pub fn new(types: &PgTypes, id: u32, modifier: i32, modes: Modes) -> Option<Kind> {
+        let mut id = id;
+        let mut modifier = modifier;
+        let mut found = types.get(&id)?;
+        while found.base.0 != 0 {
+            id = found.base.0;
+            modifier = if modifier == -1 { found.base.1 } else { modifier };
+            found = types.get(&id)?;
+        }
+        let name = found.name.clone();
+        let (schema, form) = if !found.labels.is_empty() {
+            let mut schema = named(SchemaType::String, "io.debezium.data.Enum");
+            schema.parameters.push(("allowed".to_owned(), found.labels.join(",")));
+            (schema, Form::Text)
+        } else if found.element != 0 && name.starts_with('_') {
+            let element = types.get(&found.element)?;
+            if !IN_ARRAYS.contains(&element.name.as_str()) && element.labels.is_empty() {
+                return None;
+            }
+            let kind = Kind::new(types, found.element, modifier, modes)?;
+            // Debezium declares the elements of enum arrays as non-nullable.
+            let optional = element.labels.is_empty();
+            let items = Arc::new(Schema { optional, ..(*kind.schema).clone() });
+            (Schema::array(Arc::clone(&items)), Form::Array(Box::new(kind.within(items))))
+        } else {
+            match of_name(&name, modifier, modes) {
+                Some(known) => known,
+                None if modes.with_unknown => (Schema::new(SchemaType::Bytes), Form::Text),
+                None => return None,
+            }
+        };
+        Some(Kind { schema: Arc::new(schema), form, name })
+    }
+
+    /// Returns the same converter for a field with this schema, which its struct values will refer
+    /// to.
+    pub fn within(self, schema: Arc<Schema>) -> Kind {
+        Kind { schema, ..self }
+    }
+
+    /// Returns the maximum string length of a column with this modifier.
+    pub fn length(&self, modifier: i32) -> Option<usize> {
+        let has_length = matches!(self.name.as_str(), "varchar" | "bpchar");
+        usize::try_from(modifier - 4).ok().filter(|_| has_length)
+    }
+}
+
+fn of_name(name: &str, modifier: i32, modes: Modes) -> Option<(Schema, Form)> {
+    let plain = |kind, form| Some((Schema::new(kind), form));
+    let text = |name: &str| Some((named(SchemaType::String, name), Form::Text));
+    let precision = if modifier < 0 { 6 } else { modifier };
+    match name {
+        "bool" => plain(SchemaType::Boolean, Form::Boolean),
+        "int2" => plain(SchemaType::Int16, Form::Int16),
+        "int4" => plain(SchemaType::Int32, Form::Int32),
+        "int8" | "oid" => plain(SchemaType::Int64, Form::Int64),
+        "float4" => plain(SchemaType::Float32, Form::Float32),
+        "float8" => plain(SchemaType::Float64, Form::Float64),
+        "text" | "varchar" | "bpchar" | "char" | "name" | "citext" | "inet" | "cidr"
+        | "macaddr" | "macaddr8" | "int4range" | "int8range" | "numrange" | "tsrange"
+        | "tstzrange" | "daterange" | "isbn" => plain(SchemaType::String, Form::Text),
+        "uuid" => text("io.debezium.data.Uuid"),
+        "json" | "jsonb" => text("io.debezium.data.Json"),
+        "xml" => text("io.debezium.data.Xml"),
+        "ltree" => text("io.debezium.data.Ltree"),
+        "tsvector" => text("io.debezium.data.Tsvector"),
+        "hstore" if modes.maps_hstore => {
+            let texts = Schema::map(
+                Arc::new(Schema::new(SchemaType::String)),
+                Arc::new(Schema::optional(SchemaType::String)),
+            );
+            Some((texts, Form::HstoreMap))
+        }
+        "hstore" => Some((named(SchemaType::String, "io.debezium.data.Json"), Form::Hstore)),
+        "bytea" => plain(modes.binary.kind(), Form::Binary(modes.binary)),
+        "numeric" => match modes.decimal {
+            DecimalMode::Double => plain(SchemaType::Float64, Form::Float64),
+            DecimalMode::String => plain(SchemaType::String, Form::Text),
+            DecimalMode::Precise => Some(match numeric(modifier) {
+                Some((precision, scale)) => {
+                    (decimal_schema(scale, Some(precision)), Form::Decimal(scale))
+                }
+                None => (variable_decimal_schema(), Form::VariableDecimal),
+            }),
+        },
+        "money" => {
+            let schema = match modes.decimal {
+                DecimalMode::Precise => decimal_schema(modes.money_digits, None),
+                DecimalMode::Double => Schema::new(SchemaType::Float64),
+                DecimalMode::String => Schema::new(SchemaType::String),
+            };
+            Some((schema, Form::Money(modes.decimal, modes.money_digits)))
+        }
+        "date" => {
+            let (schema, unit) = modes.time.date();
+            Some((schema, Form::Date(unit)))
+        }
+        "time" => {
+            let (schema, unit) = modes.time.time(precision);
+            Some((schema, Form::Time(unit)))
+        }
+        "timestamp" => {
+            let (schema, unit) = modes.time.timestamp(precision);
+            Some((schema, Form::Timestamp(unit)))
+        }
+        "timestamptz" => Some((
+            named(SchemaType::String, "io.debezium.time.ZonedTimestamp"),
+            Form::ZonedTimestamp(precision as usize),
+        )),
+        "timetz" => {
+            Some((named(SchemaType::String, "io.debezium.time.ZonedTime"), Form::ZonedTime))
+        }
+        "interval" if modes.text_intervals => {
+            Some((named(SchemaType::String, "io.debezium.time.Interval"), Form::IntervalText))
+        }
+        "interval" => {
+            Some((named(SchemaType::Int64, "io.debezium.time.MicroDuration"), Form::Interval))
+        }
+        "bit" | "varbit" if modifier == 1 => plain(SchemaType::Boolean, Form::Boolean),
+        "bit" | "varbit" => {
+            let len = if modifier < 0 { UNLIMITED } else { modifier };
+            Some((forms::bits_schema(len), Form::Bits))
+        }
+        "vector" | "halfvec" | "sparsevec" => Some((vectors::schema(name)?, Form::Vector)),
+        _ => Some((shapes::schema(name)?, Form::Shape)),
+    }
+}
+
+/// Returns the declared precision and scale of a `numeric` column, if any.
+pub fn numeric(modifier: i32) -> Option<(i32, i32)> {
+    // The modifier packs a 16-bit precision and an 11-bit signed scale, and is offset by 4.
+    let packed = modifier.checked_sub(4).filter(|packed| *packed >= 0)?;
+    Some((packed >> 16, ((packed & 0x7ff) ^ 0x400) - 0x400))
+}

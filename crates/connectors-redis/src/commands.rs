@@ -1,0 +1,284 @@
+//! Pure. Builds the Redis commands for a record.
+
+use std::borrow::Cow;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::convert::JsonConverter;
+use ottla_connect_api::data::Value;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connectors_common::marks::{Marks, PLACEHOLDER};
+use redis::{Cmd, cmd};
+
+use crate::config::{SinkConfig, TIME_TO_LIVE, Target};
+
+type Text<'a> = Cow<'a, [u8]>;
+
+/// The commands for one record, which all write the same key.
+pub struct Commands {
+    pub key: Vec<u8>,
+    pub list: Vec<Cmd>,
+}
+
+impl Commands {
+    fn push(&mut self, name: &str, arguments: &[&[u8]]) {
+        let mut command = cmd(name);
+        for argument in arguments {
+            command.arg(*argument);
+        }
+        self.list.push(command);
+    }
+}
+
+/// Builds the commands for a record. The list is empty if the record changes nothing.
+///
+/// # Errors
+/// Fails if the key or value is incompatible with the Redis data type.
+pub fn commands(
+    config: &SinkConfig,
+    marks: &Marks,
+    record: &ConnectRecord,
+) -> Result<Commands, ConnectError> {
+    let key = key(config, record)?;
+    let mut commands = Commands { key: key.clone(), list: Vec::new() };
+    let key: &[u8] = &key;
+    let value = &record.value.value;
+    if value.is_null() || config.target == Target::Deletion {
+        match config.target {
+            Target::Stream | Target::TimeSeries => {}
+            Target::List(_) => commands.push("LREM", &[key, b"0", &member(record)?]),
+            Target::Set => commands.push("SREM", &[key, &member(record)?]),
+            Target::SortedSet => commands.push("ZREM", &[key, &member(record)?]),
+            _ => commands.push("DEL", &[key]),
+        }
+        return Ok(commands);
+    }
+    match config.target {
+        Target::Hash => write_hash(&mut commands, key, &fields(value, Some(marks))?),
+        Target::Stream => write_entry(&mut commands, key, &fields(value, None)?)?,
+        Target::String => match value {
+            Value::String(_) | Value::Bytes(_) => commands.push("SET", &[key, &text(value)]),
+            _ => {
+                return Err(unfit(
+                    "value",
+                    "a string or bytes, as produced by StringConverter or ByteArrayConverter",
+                ));
+            }
+        },
+        Target::Json => commands.push("JSON.SET", &[key, b"$", &json(record)?]),
+        Target::List(command) => commands.push(command, &[key, &member(record)?]),
+        Target::Set => commands.push("SADD", &[key, &member(record)?]),
+        Target::SortedSet => commands.push("ZADD", &[key, &number(value)?, &member(record)?]),
+        // Without ON_DUPLICATE, a sample redelivered after a crash would be rejected.
+        Target::TimeSeries => commands
+            .push("TS.ADD", &[key, &time(record)?, &number(value)?, b"ON_DUPLICATE", b"LAST"]),
+        Target::Deletion => {}
+    }
+    if let Some(seconds) = time_to_live(record).or(config.time_to_live_seconds) {
+        commands.push("EXPIRE", &[key, seconds.to_string().as_bytes()]);
+    }
+    Ok(commands)
+}
+
+fn key(config: &SinkConfig, record: &ConnectRecord) -> Result<Vec<u8>, ConnectError> {
+    let mut key = config.keyspace.replace("${topic}", &record.topic).into_bytes();
+    if matches!(config.target, Target::Hash | Target::Json | Target::String | Target::Deletion) {
+        if !key.is_empty() {
+            key.extend_from_slice(config.separator.as_bytes());
+        }
+        key.extend_from_slice(&member(record)?);
+    }
+    Ok(key)
+}
+
+/// Returns the record key, for use as a collection member or as the suffix of a Redis key.
+fn member(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
+    match &record.key.value {
+        Value::Null => Err(unfit("key", "non-null")),
+        key => Ok(text(key)),
+    }
+}
+
+/// Returns bytes unchanged, and formats any other value as Java does.
+fn text(value: &Value) -> Text<'_> {
+    match value {
+        Value::String(text) => Cow::Borrowed(text.as_bytes()),
+        Value::Bytes(bytes) => Cow::Borrowed(&bytes[..]),
+        other => Cow::Owned(other.to_string().into_bytes()),
+    }
+}
+
+fn is_whole(value: &Value) -> bool {
+    matches!(value, Value::Int8(_) | Value::Int16(_) | Value::Int32(_) | Value::Int64(_))
+}
+
+fn number(value: &Value) -> Result<Text<'_>, ConnectError> {
+    if is_whole(value) || matches!(value, Value::Float32(_) | Value::Float64(_) | Value::Decimal(_))
+    {
+        Ok(text(value))
+    } else {
+        Err(unfit("value", "a number"))
+    }
+}
+
+fn time(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
+    match &record.key.value {
+        Value::Date(ms) => Ok(Cow::Owned(ms.to_string().into_bytes())),
+        key if is_whole(key) => Ok(text(key)),
+        _ => Err(unfit("key", "a whole number of milliseconds")),
+    }
+}
+
+fn json(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
+    let value = &record.value.value;
+    if matches!(value, Value::String(_) | Value::Bytes(_)) {
+        return Ok(text(value));
+    }
+    let converter = JsonConverter::without_schemas(false).keeping_nulls(true);
+    let json = converter.to_json(record.value.schema.as_deref(), value)?;
+    Ok(Cow::Owned(json.to_string().into_bytes()))
+}
+
+/// Returns the fields of a struct or map, except for unavailable-value placeholders (`marks`). Null
+/// becomes `None`.
+fn fields<'a>(
+    value: &'a Value,
+    marks: Option<&Marks>,
+) -> Result<Vec<(Text<'a>, Option<Text<'a>>)>, ConnectError> {
+    let present = |value: &'a Value| (!value.is_null()).then(|| text(value));
+    match value {
+        Value::Struct(row) => {
+            let sent = row.fields().filter(|(field, value)| {
+                !marks.is_some_and(|marks| marks.is_mark(&field.schema, value))
+            });
+            Ok(sent
+                .map(|(field, value)| (Cow::Borrowed(field.name.as_bytes()), present(value)))
+                .collect())
+        }
+        Value::Map(entries) => {
+            let sent = entries
+                .iter()
+                .filter(|(_, value)| marks.is_none() || value.as_str() != Some(PLACEHOLDER));
+            Ok(sent.map(|(name, value)| (text(name), present(value))).collect())
+        }
+        _ => Err(unfit("value", "a struct or a map, such as an Avro record or a JSON object")),
+    }
+}
+
+/// Redis has no null, so a field that is null is removed.
+fn write_hash(commands: &mut Commands, key: &[u8], fields: &[(Text<'_>, Option<Text<'_>>)]) {
+    let mut written = vec![key];
+    let mut removed = vec![key];
+    for (name, value) in fields {
+        match value {
+            Some(value) => written.extend([&name[..], &value[..]]),
+            None => removed.push(&name[..]),
+        }
+    }
+    for (command, arguments) in [("HSET", written), ("HDEL", removed)] {
+        if arguments.len() > 1 {
+            commands.push(command, &arguments);
+        }
+    }
+}
+
+fn write_entry(
+    commands: &mut Commands,
+    key: &[u8],
+    fields: &[(Text<'_>, Option<Text<'_>>)],
+) -> Result<(), ConnectError> {
+    let pairs = fields.iter().filter_map(|(name, value)| Some([&name[..], value.as_deref()?]));
+    let arguments: Vec<&[u8]> = [key, &b"*"[..]].into_iter().chain(pairs.flatten()).collect();
+    if arguments.len() == 2 {
+        return Err(unfit("value", "a struct or map with at least one field that is not null"));
+    }
+    commands.push("XADD", &arguments);
+    Ok(())
+}
+
+/// Returns the TTL in seconds from the record's header. A header that is not a positive number is
+/// ignored.
+fn time_to_live(record: &ConnectRecord) -> Option<i64> {
+    let mut headers = record.headers.iter().filter(|header| header.key == TIME_TO_LIVE);
+    let seconds = headers
+        .find_map(|header| String::from_utf8_lossy(&text(&header.value.value)).parse::<i64>().ok());
+    seconds.filter(|seconds| *seconds > 0)
+}
+
+fn unfit(part: &str, expected: &str) -> ConnectError {
+    ConnectError::data(format!("For this redis.type the {part} of a record must be {expected}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::config::Properties;
+    use ottla_connect_api::data::SchemaAndValue;
+
+    use super::*;
+    use crate::config::definition;
+
+    /// Returns the commands for a record from the topic `t` as words, or the error message.
+    fn words(settings: &str, key: Value, value: Value) -> String {
+        let pairs = settings.split(' ').filter_map(|pair| pair.split_once('='));
+        let properties: Properties =
+            pairs.map(|(key, value)| (format!("redis.{key}"), value.to_owned())).collect();
+        let record = ConnectRecord {
+            key: SchemaAndValue { schema: None, value: key },
+            ..ConnectRecord::new("t", SchemaAndValue { schema: None, value })
+        };
+        let config = definition()
+            .parse(&properties)
+            .and_then(|settings| SinkConfig::new(&properties, &settings));
+        match config.and_then(|config| commands(&config, &Marks::new(PLACEHOLDER), &record)) {
+            Ok(commands) => {
+                let bytes = commands.list.iter().flat_map(Cmd::get_packed_command).collect();
+                let bytes = String::from_utf8(bytes).expect("text");
+                let is_size = |line: &&str| line.len() > 1 && line.starts_with(['*', '$']);
+                bytes.lines().filter(|line| !is_size(line)).collect::<Vec<_>>().join(" ")
+            }
+            Err(error) => error.message,
+        }
+    }
+
+    #[test]
+    fn settings_and_records_choose_the_commands() {
+        let text = |text: &str| Value::String(text.to_owned());
+        let row = || Value::Map(vec![(text("a"), Value::Int64(1)), (text("b"), Value::Null)]);
+        let marked = Value::Map(vec![(text("a"), Value::Int64(1)), (text("b"), text(PLACEHOLDER))]);
+        for (settings, key, value, expected) in [
+            ("", Value::Null, row(), "XADD t * a 1"),
+            ("type=HASH key.ttl=9", text("k"), row(), "HSET t:k a 1 HDEL t:k b EXPIRE t:k 9"),
+            ("type=HASH", Value::Int32(7), marked, "HSET t:7 a 1"),
+            ("type=JSON keyspace=", text("k"), row(), r#"JSON.SET k $ {"a":1,"b":null}"#),
+            (
+                "command=JSONSET key=x${topic} separator=/",
+                text("k"),
+                text("[]"),
+                "JSON.SET xt/k $ []",
+            ),
+            (
+                "command=TSADD",
+                Value::Int64(5),
+                Value::Float64(1.5),
+                "TS.ADD t 5 1.5 ON_DUPLICATE LAST",
+            ),
+            ("command=SET", text("k"), text("v"), "SET t:k v"),
+            ("type=SET", text("k"), text("v"), "SADD t k"),
+            ("command=DEL key.ttl=9", text("k"), text("v"), "DEL t:k"),
+            ("type=LIST push.direction=LEFT", text("k"), text("v"), "LPUSH t k"),
+            ("type=TIMESERIES", Value::Int64(5), Value::Null, ""),
+        ] {
+            assert_eq!(words(settings, key, value), expected, "{settings}");
+        }
+        for (settings, key, value, reason) in [
+            ("type=HASH", Value::Null, row(), "non-null"),
+            ("type=STRING", text("k"), row(), "a string or bytes"),
+            ("type=TIMESERIES", text("k"), Value::Int64(1), "milliseconds"),
+            ("", Value::Null, Value::Map(Vec::new()), "at least one field that is not null"),
+            ("type=SET command=SET", text("k"), text("v"), "contradict"),
+            ("cluster=true multiexec=true", text("k"), row(), "one slot"),
+        ] {
+            let message = words(settings, key, value);
+            assert!(message.contains(reason), "{settings}: {message}");
+        }
+    }
+}

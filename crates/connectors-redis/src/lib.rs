@@ -1,0 +1,32 @@
+//! `RedisSink`, which writes records to Redis and accepts the settings of Redis's official
+//! connector.
+//!
+//! The `redis` crate implements the protocol and key hashing, over sockets that this crate opens.
+//! Its Cluster and Sentinel clients are not used, because they open their own sockets,
+//! which cannot use the certificates and encrypted keys that `ottla_tls` accepts. They also retry
+//! commands individually, which can reorder the writes to a key and separate a `WAIT` from the
+//! writes that it confirms.
+//!
+//! # Layout
+//! - `sink`: the connector and its task
+//! - `config`, `server`: settings, including addresses, credentials and TLS
+//! - `commands`: builds the commands for a record; no I/O
+//! - `deployment`: finds the servers to write to
+//! - `cluster`: routes keys to the primaries of a cluster
+//! - `batch`: writes records to one server, as a pipeline or transaction
+//! - `connection`: one authenticated connection
+//! - `stream`: a socket that limits the size of replies
+//! - `errors`: classifies server errors; no I/O
+
+mod batch;
+mod cluster;
+mod commands;
+mod config;
+mod connection;
+mod deployment;
+mod errors;
+mod server;
+mod sink;
+mod stream;
+
+pub use sink::RedisSink;

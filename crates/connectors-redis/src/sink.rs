@@ -1,0 +1,174 @@
+//! The Redis sink connector and its task. A batch is sent as one pipeline per server, and is
+//! complete once all replies have been read.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{
+    BoxFuture, ConnectError, Connector, SinkConnector, SinkPartition, SinkTask,
+};
+use ottla_connectors_common::marks::{Marks, PLACEHOLDER};
+use ottla_connectors_common::outbound::{Address, Backoff};
+
+use crate::batch::{Refused, Write};
+use crate::commands::commands;
+use crate::config::{SinkConfig, definition};
+use crate::connection::Transport;
+use crate::deployment::Deployment;
+use crate::server::URI;
+
+/// Pause after the first failure.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+
+/// Redis's `RedisSinkConnector`.
+pub struct RedisSink;
+
+impl Connector for RedisSink {
+    fn class(&self) -> &'static str {
+        "com.redis.kafka.connect.RedisSinkConnector"
+    }
+
+    fn task_class(&self) -> &'static str {
+        "com.redis.kafka.connect.sink.RedisSinkTask"
+    }
+
+    fn version(&self) -> &'static str {
+        ottla_connectors_common::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        definition()
+    }
+
+    /// The URI is left out of the definition because it may contain a password, which validation
+    /// responses would expose.
+    fn has_key(&self, name: &str) -> bool {
+        name == URI
+    }
+
+    fn task_configs(
+        &self,
+        config: &Properties,
+        tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        SinkConfig::new(config, &definition().parse(config)?)?;
+        Ok(vec![config.clone(); tasks_max.max(1)])
+    }
+}
+
+impl SinkConnector for RedisSink {
+    fn start<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
+        Box::pin(async move {
+            let settings = definition().parse(properties)?;
+            let config = SinkConfig::new(properties, &settings)?;
+            let task = RedisTask {
+                transport: Transport {
+                    tls: config.server.tls(&settings)?,
+                    timeout: config.timeout.saturating_add(config.replicas_timeout),
+                },
+                config,
+                marks: Marks::new(PLACEHOLDER),
+                deployment: None,
+                known_nodes: BTreeSet::new(),
+                backoff: Backoff::new(FIRST_PAUSE, None),
+                refused: Vec::new(),
+                awaits_confirmation: false,
+            };
+            Ok(Box::new(task) as Box<dyn SinkTask>)
+        })
+    }
+}
+
+struct RedisTask {
+    config: SinkConfig,
+    transport: Transport,
+    marks: Marks,
+    deployment: Option<Deployment>,
+    known_nodes: BTreeSet<Address>,
+    backoff: Backoff,
+    refused: Refused,
+    /// Whether the batch has been written on the open connections and only awaits confirmation from
+    /// replicas or a sentinel. Rewriting it on every attempt would fill streams and lists with
+    /// duplicates.
+    awaits_confirmation: bool,
+}
+
+impl SinkTask for RedisTask {
+    fn put<'a>(
+        &'a mut self,
+        records: &'a [ConnectRecord],
+    ) -> BoxFuture<'a, Result<(), ConnectError>> {
+        Box::pin(async move {
+            self.backoff.ready().await?;
+            self.write(records).await.map_err(|error| self.backoff.failed(error))?;
+            self.backoff.succeeded();
+            Ok(())
+        })
+    }
+
+    fn refused_records(&mut self) -> Refused {
+        std::mem::take(&mut self.refused)
+    }
+
+    fn assigned<'a>(
+        &'a mut self,
+        _: &'a [SinkPartition],
+        taken: &'a [SinkPartition],
+    ) -> BoxFuture<'a, Result<(), ConnectError>> {
+        // The retried batch will lack the revoked partitions' records, so it must be written again.
+        self.awaits_confirmation &= taken.is_empty();
+        Box::pin(std::future::ready(Ok(())))
+    }
+}
+
+impl RedisTask {
+    async fn write(&mut self, records: &[ConnectRecord]) -> Result<(), ConnectError> {
+        let config = &self.config;
+        let is_written = std::mem::take(&mut self.awaits_confirmation);
+        let mut deployment = match self.deployment.take() {
+            Some(deployment) => deployment,
+            None => {
+                Deployment::connect(&self.transport, &config.server, &mut self.known_nodes).await?
+            }
+        };
+        if !is_written {
+            let mut writes = Vec::new();
+            let mut refused = Vec::new();
+            for (index, record) in records.iter().enumerate() {
+                match commands(config, &self.marks, record) {
+                    Ok(commands) => writes.push(Write { index, commands }),
+                    Err(error) => refused.push((index, error)),
+                }
+            }
+            refused.extend(deployment.write(&self.transport, config, writes).await?);
+            refused.sort_by_key(|(index, _)| *index);
+            self.refused = refused;
+        }
+        let lacking = deployment.await_replicas(config).await?;
+        let new_primary = deployment.new_primary(&self.transport, &config.server).await;
+        if let Ok(Some(address)) = &new_primary {
+            // The connections are dropped, so the next attempt writes the batch to the new primary.
+            return Err(ConnectError::retriable(format!(
+                "Redis at {address} is the new primary, and may lack the last batch"
+            )));
+        }
+        self.deployment = Some(deployment);
+        if let Err(error) = new_primary {
+            self.awaits_confirmation = true;
+            return Err(error);
+        }
+        if let Some((address, replicas)) = lacking {
+            self.awaits_confirmation = true;
+            return Err(ConnectError::retriable(format!(
+                "{replicas} replicas of Redis at {address} have the records, and redis.wait.replicas is {}",
+                config.replicas
+            )));
+        }
+        Ok(())
+    }
+}

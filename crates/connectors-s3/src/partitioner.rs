@@ -1,0 +1,270 @@
+//! Pure. Computes a record's directory and object key prefix.
+
+use ottla_connect_api::config::{Settings, invalid};
+use ottla_connect_api::data::Value;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, RecordPlace};
+use ottla_connectors_common::zone::Zone;
+use ottla_java::calendar::DAY_MS;
+
+use crate::time::{PathFormat, ms_of};
+
+/// S3's maximum key length, minus room for the offset and extension.
+const PREFIX_BYTES_MAX: usize = 1024 - 140;
+const INVALID_FOLDER: &str = "a directory name cannot be . or .., or contain control characters";
+const EXTRACTOR_CLASSES: &str = "io.confluent.connect.storage.partitioner.TimeBasedPartitioner$";
+
+pub struct Partitioner {
+    /// The top-level directory, which is either empty or ends with the delimiter.
+    top: String,
+    folder_delimiter: String,
+    name_delimiter: String,
+    folders: Folders,
+    schema_folder: Option<Affix>,
+    tombstone_folder: String,
+    extractor: Extractor,
+}
+
+enum Folders {
+    Partitions,
+    Fields(Vec<String>),
+    Times(TimeFolders),
+}
+
+struct TimeFolders {
+    duration_ms: i64,
+    format: PathFormat,
+    zone: Zone,
+    /// The local start time and name of the last record's directory, cached because the next record
+    /// usually shares it.
+    last: Option<(i64, String)>,
+}
+
+enum Affix {
+    Prefix,
+    Suffix,
+}
+
+enum Extractor {
+    Wallclock,
+    Record,
+    Field(String),
+}
+
+impl Partitioner {
+    pub fn new(settings: &Settings, zone: &Zone) -> Result<Self, ConnectError> {
+        let given_top = settings.string("topics.dir");
+        let folder_delimiter = settings.string("directory.delim");
+        let top = without_empty_folders(&given_top);
+        let top = if top.is_empty() { top } else { top + &folder_delimiter };
+        if !is_key(&format!("{top}topic")) {
+            return Err(ConnectError::config(invalid("topics.dir", &given_top, INVALID_FOLDER)));
+        }
+        let extractor = settings.string("timestamp.extractor");
+        let extractor = match extractor
+            .trim_start_matches(EXTRACTOR_CLASSES)
+            .trim_end_matches("TimestampExtractor")
+        {
+            "Wallclock" => Extractor::Wallclock,
+            "Record" => Extractor::Record,
+            "RecordField" => Extractor::Field(settings.string("timestamp.field")),
+            _ => {
+                return Err(ConnectError::config(
+                    "timestamp.extractor must be Wallclock, Record or RecordField",
+                ));
+            }
+        };
+        Ok(Self {
+            top,
+            folders: Folders::new(settings, &folder_delimiter, zone)?,
+            folder_delimiter,
+            name_delimiter: settings.string("file.delim"),
+            schema_folder: match settings
+                .string("s3.schema.partition.affix.type")
+                .to_ascii_uppercase()
+                .as_str()
+            {
+                "PREFIX" => Some(Affix::Prefix),
+                "SUFFIX" => Some(Affix::Suffix),
+                _ => None,
+            },
+            tombstone_folder: settings.string("tombstone.encoded.partition"),
+            extractor,
+        })
+    }
+
+    pub fn is_by_time(&self) -> bool {
+        matches!(self.folders, Folders::Times(_))
+    }
+
+    /// Returns whether record timestamps come from the wall clock.
+    pub fn is_by_clock(&self) -> bool {
+        matches!(self.extractor, Extractor::Wallclock)
+    }
+
+    pub fn time_ms(&self, record: &ConnectRecord, now_ms: i64) -> Result<i64, ConnectError> {
+        match &self.extractor {
+            Extractor::Wallclock => Ok(now_ms),
+            Extractor::Record => {
+                record.timestamp.ok_or_else(|| ConnectError::data("the record has no timestamp"))
+            }
+            Extractor::Field(path) => {
+                field(&record.value.value, path).and_then(ms_of).ok_or_else(|| {
+                    ConnectError::data(format!(
+                        "the field {path} contains neither milliseconds nor an ISO 8601 timestamp"
+                    ))
+                })
+            }
+        }
+    }
+
+    /// Returns the object key up to the offset, such as `topics/t/partition=0/t+0+`. The directory
+    /// uses the topic after transforms. The file name uses the original topic, because offsets are
+    /// unique only there.
+    pub fn prefix(
+        &mut self,
+        record: &ConnectRecord,
+        place: &RecordPlace,
+        time_ms: Option<i64>,
+    ) -> Result<String, ConnectError> {
+        let folder = if record.value.value.is_null() {
+            self.tombstone_folder.clone()
+        } else {
+            self.folder(record, place, time_ms)?
+        };
+        let Self { top, folder_delimiter: slash, name_delimiter: plus, .. } = self;
+        let RecordPlace { topic, partition, .. } = place;
+        let prefix =
+            format!("{top}{}{slash}{folder}{slash}{topic}{plus}{partition}{plus}", record.topic);
+        if prefix.len() > PREFIX_BYTES_MAX || !is_key(&prefix) {
+            return Err(ConnectError::data(
+                "the record's directory path is too long, has control characters, or has a \
+                 segment that is empty, . or ..",
+            ));
+        }
+        Ok(prefix)
+    }
+
+    fn folder(
+        &mut self,
+        record: &ConnectRecord,
+        place: &RecordPlace,
+        time_ms: Option<i64>,
+    ) -> Result<String, ConnectError> {
+        let delimiter = &self.folder_delimiter;
+        let folder = match &mut self.folders {
+            Folders::Partitions => format!("partition={}", place.partition),
+            Folders::Fields(paths) => {
+                let folders = paths.iter().map(|path| field_folder(&record.value.value, path));
+                folders.collect::<Result<Vec<_>, _>>()?.join(delimiter)
+            }
+            Folders::Times(folders) => {
+                time_ms.and_then(|time_ms| folders.of(time_ms)).ok_or_else(|| {
+                    ConnectError::data("the time of the record is beyond the year 9999")
+                })?
+            }
+        };
+        let schema = record
+            .value
+            .schema
+            .as_ref()
+            .and_then(|schema| schema.name.as_deref())
+            .unwrap_or("null");
+        Ok(match self.schema_folder {
+            None => folder,
+            Some(Affix::Prefix) => format!("schema_name={schema}{delimiter}{folder}"),
+            Some(Affix::Suffix) => format!("{folder}{delimiter}schema_name={schema}"),
+        })
+    }
+}
+
+impl Folders {
+    fn new(settings: &Settings, delimiter: &str, zone: &Zone) -> Result<Self, ConnectError> {
+        let days = ["'year'=YYYY", "'month'=MM", "'day'=dd"].join(delimiter);
+        let (duration_ms, pattern) = match settings.string("partitioner.class").rsplit('.').next() {
+            Some("FieldPartitioner") => {
+                return match settings.list("partition.field.name") {
+                    [] => Err(ConnectError::config("FieldPartitioner needs partition.field.name")),
+                    paths => Ok(Self::Fields(paths.to_vec())),
+                };
+            }
+            Some("TimeBasedPartitioner") => (
+                settings.number("partition.duration.ms").unwrap_or_default(),
+                settings.string("path.format"),
+            ),
+            Some("HourlyPartitioner") => (DAY_MS / 24, format!("{days}{delimiter}'hour'=HH")),
+            Some("DailyPartitioner") => (DAY_MS, days),
+            _ => return Ok(Self::Partitions),
+        };
+        let format = PathFormat::new(
+            pattern.strip_suffix(delimiter).unwrap_or(&pattern),
+            &settings.string("locale"),
+        )?;
+        let example = without_empty_folders(&format.format(0, zone).unwrap_or_default());
+        if example.is_empty() {
+            return Err(ConnectError::config(
+                "path.format must name at least one directory for TimeBasedPartitioner",
+            ));
+        }
+        if !is_key(&example) {
+            return Err(ConnectError::config(invalid("path.format", &pattern, INVALID_FOLDER)));
+        }
+        if duration_ms <= 0 {
+            return Err(ConnectError::config(
+                "partition.duration.ms must be positive for TimeBasedPartitioner",
+            ));
+        }
+        Ok(Self::Times(TimeFolders { duration_ms, format, zone: zone.clone(), last: None }))
+    }
+}
+
+impl TimeFolders {
+    fn of(&mut self, time_ms: i64) -> Option<String> {
+        let local_ms = self.zone.local_us(time_ms.checked_mul(1000)?) / 1000;
+        let start_ms = local_ms.checked_sub(local_ms.rem_euclid(self.duration_ms))?;
+        if self.last.as_ref().is_none_or(|(last_ms, _)| *last_ms != start_ms) {
+            self.last =
+                Some((start_ms, without_empty_folders(&self.format.format(start_ms, &self.zone)?)));
+        }
+        self.last.as_ref().map(|(_, folder)| folder.clone())
+    }
+}
+
+fn field_folder(value: &Value, path: &str) -> Result<String, ConnectError> {
+    match field(value, path) {
+        Some(
+            found @ (Value::Null
+            | Value::Int8(_)
+            | Value::Int16(_)
+            | Value::Int32(_)
+            | Value::Int64(_)
+            | Value::Boolean(_)
+            | Value::String(_)),
+        ) => Ok(format!("{path}={found}")),
+        _ => Err(ConnectError::data(format!(
+            "the value has no field {path} with an integer, a string or a boolean"
+        ))),
+    }
+}
+
+/// Returns the value at a dotted path. A missing map entry is null, as is anything nested in a
+/// null.
+fn field<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
+    const NULL: &Value = &Value::Null;
+    path.split('.').try_fold(value, |outer, name| match outer {
+        Value::Struct(fields) => fields.get(name),
+        Value::Map(_) | Value::Null => Some(outer.entry(name).unwrap_or(NULL)),
+        _ => None,
+    })
+}
+
+/// Removes leading, trailing and repeated slashes. Confluent's sink keeps them as unnamed
+/// directories, which the storage client and most query engines cannot address.
+fn without_empty_folders(path: &str) -> String {
+    path.split('/').filter(|folder| !folder.is_empty()).collect::<Vec<_>>().join("/")
+}
+
+/// Returns whether `text` is a valid object key that cannot resolve to a different directory.
+fn is_key(text: &str) -> bool {
+    !text.contains(char::is_control) && !text.split('/').any(|part| matches!(part, "" | "." | ".."))
+}

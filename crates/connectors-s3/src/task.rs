@@ -1,0 +1,287 @@
+//! The S3 sink task, which handles batches, storage failures and the memory limit.
+//!
+//! A batch that is interrupted by a failure is redelivered in full. Records that were already
+//! appended to files are skipped.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{
+    BoxFuture, ConnectError, RecordPlace, SinkOffsets, SinkPartition, SinkTask,
+};
+use ottla_connectors_common::outbound::Backoff;
+use ottla_object_store::ObjectStore;
+
+use crate::config::{OnNull, SinkConfig};
+use crate::object::store_failure;
+use crate::partition::Partition;
+use crate::round::Arrival;
+
+/// Time after which a call begins no further upload, so that the task stays in its group and can be stopped.
+const CALL_TIME_MAX: Duration = Duration::from_secs(20);
+/// How many times memory use is recomputed as it grows from zero to the limit.
+const MEMORY_CHECKS: usize = 64;
+
+pub struct S3Task {
+    config: SinkConfig,
+    store: Arc<dyn ObjectStore>,
+    partitions: BTreeMap<SinkPartition, Partition>,
+    /// Progress in the current batch.
+    batch: BTreeMap<SinkPartition, Progress>,
+    refused: Vec<(usize, ConnectError)>,
+    /// The growth in memory use since it was last computed.
+    grown_bytes: usize,
+    has_warned_of_memory: bool,
+    backoff: Backoff,
+    /// Milliseconds since 1970.
+    clock: Box<dyn Fn() -> i64 + Send>,
+}
+
+#[derive(Default)]
+struct Progress {
+    /// The offset after the records that have been appended, ignored or rejected.
+    next_offset: i64,
+    refused: BTreeMap<i64, ConnectError>,
+}
+
+impl S3Task {
+    pub fn new(config: SinkConfig, store: Arc<dyn ObjectStore>) -> Self {
+        let now_ms = || SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as i64);
+        Self::with_clock(config, store, Box::new(now_ms))
+    }
+
+    pub fn with_clock(
+        config: SinkConfig,
+        store: Arc<dyn ObjectStore>,
+        clock: Box<dyn Fn() -> i64 + Send>,
+    ) -> Self {
+        Self {
+            backoff: Backoff::new(config.first_pause, None),
+            config,
+            store,
+            partitions: BTreeMap::new(),
+            batch: BTreeMap::new(),
+            refused: Vec::new(),
+            grown_bytes: 0,
+            has_warned_of_memory: false,
+            clock,
+        }
+    }
+
+    /// Writes a batch and uploads the rounds that have ended.
+    async fn attempt(
+        &mut self,
+        records: &[ConnectRecord],
+        places: &[RecordPlace],
+    ) -> Result<(), ConnectError> {
+        self.backoff.ready().await?;
+        let written = self.write(records, places, Instant::now() + CALL_TIME_MAX).await;
+        let is_done = written.map_err(|error| self.backoff.failed(error))?;
+        self.backoff.succeeded();
+        if is_done {
+            Ok(())
+        } else {
+            Err(ConnectError::retriable("objects are still being uploaded"))
+        }
+    }
+
+    /// Returns `false` if the deadline passes before the work is done.
+    async fn write(
+        &mut self,
+        records: &[ConnectRecord],
+        places: &[RecordPlace],
+        end: Instant,
+    ) -> Result<bool, ConnectError> {
+        for partition in self.partitions.values_mut() {
+            if !upload(partition, end).await? {
+                return Ok(false);
+            }
+        }
+        let now_ms = (self.clock)();
+        for (record, place) in records.iter().zip(places) {
+            let key = partition_of(place);
+            if self.batch.get(&key).is_some_and(|progress| place.offset < progress.next_offset) {
+                continue;
+            }
+            let refusal = self.take(record, place, now_ms).await?.err();
+            let progress = self.batch.entry(key.clone()).or_default();
+            progress.next_offset = place.offset + 1;
+            progress.refused.extend(refusal.map(|error| (place.offset, error)));
+            for key in [key].into_iter().chain(self.end_rounds_beyond_memory()) {
+                if !upload(self.partitions.entry(key).or_default(), end).await? {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Appends a record to its file. The inner error rejects the record; the outer error means that
+    /// it was not processed.
+    async fn take(
+        &mut self,
+        record: &ConnectRecord,
+        place: &RecordPlace,
+        now_ms: i64,
+    ) -> Result<Result<(), ConnectError>, ConnectError> {
+        let mut arrival = match arrival(&mut self.config, record, place, now_ms) {
+            Ok(Some(arrival)) => arrival,
+            other => return Ok(other.map(drop)),
+        };
+        let store = &self.store;
+        let config = &self.config;
+        let partition = self.partitions.entry(partition_of(place)).or_default();
+        partition.follow(place.offset);
+        let has_name = partition.existing.has(&**store, config, &arrival.prefix, place.offset);
+        arrival.has_name = has_name.await.map_err(store_failure)?;
+        match partition.place(config, record, &arrival) {
+            Ok(placed) => self.grown_bytes += partition.append(store, config, placed, arrival)?,
+            Err(refusal) => return Ok(Err(refusal)),
+        }
+        Ok(Ok(()))
+    }
+
+    /// Ends the largest rounds until the rest fit in the memory limit, and returns their
+    /// partitions.
+    fn end_rounds_beyond_memory(&mut self) -> Vec<SinkPartition> {
+        let bytes_max = self.config.memory_bytes_max;
+        let mut ended = Vec::new();
+        if self.grown_bytes < bytes_max / MEMORY_CHECKS {
+            return ended;
+        }
+        self.grown_bytes = 0;
+        let mut sizes: Vec<_> = self
+            .partitions
+            .iter_mut()
+            .map(|(key, partition)| (partition.memory_bytes(), key, partition))
+            .collect();
+        sizes.sort_by_key(|(bytes, ..)| *bytes);
+        let mut total_bytes = 0;
+        for (bytes, key, partition) in sizes {
+            total_bytes += bytes;
+            if total_bytes > bytes_max {
+                partition.end_round();
+                ended.push(key.clone());
+            }
+        }
+        if !ended.is_empty() && !std::mem::replace(&mut self.has_warned_of_memory, true) {
+            tracing::warn!(
+                bucket = self.store.url(""),
+                "open files hold more than s3.buffer.memory, so they are rotated before \
+                 flush.size; raise s3.buffer.memory or lower s3.part.size"
+            );
+        }
+        ended
+    }
+}
+
+impl SinkTask for S3Task {
+    fn put<'a>(&'a mut self, _: &'a [ConnectRecord]) -> BoxFuture<'a, Result<(), ConnectError>> {
+        Box::pin(ready(Err(ConnectError::connect(
+            "objects are named after the original positions of their records, which put does \
+             not provide",
+        ))))
+    }
+
+    fn put_from<'a>(
+        &'a mut self,
+        records: &'a [ConnectRecord],
+        places: &'a [RecordPlace],
+    ) -> BoxFuture<'a, Result<(), ConnectError>> {
+        Box::pin(async move {
+            self.attempt(records, places).await?;
+            // Indexes are final only now, because revoking a partition between attempts removes
+            // records from the batch.
+            let mut batch = std::mem::take(&mut self.batch);
+            let refused = places.iter().enumerate().filter_map(|(index, place)| {
+                Some((index, batch.get_mut(&partition_of(place))?.refused.remove(&place.offset)?))
+            });
+            self.refused = refused.collect();
+            Ok(())
+        })
+    }
+
+    fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
+        std::mem::take(&mut self.refused)
+    }
+
+    /// Drops revoked partitions without aborting their uploads. The new owner may have started
+    /// uploads under the same keys, and aborts stale uploads itself.
+    fn assigned<'a>(
+        &'a mut self,
+        _: &'a [SinkPartition],
+        taken: &'a [SinkPartition],
+    ) -> BoxFuture<'a, Result<(), ConnectError>> {
+        for key in taken {
+            self.partitions.remove(key);
+            self.batch.remove(key);
+        }
+        Box::pin(ready(Ok(())))
+    }
+
+    fn tick(&mut self) -> BoxFuture<'_, Result<(), ConnectError>> {
+        Box::pin(async move {
+            let now_ms = (self.clock)();
+            self.partitions.values_mut().for_each(|partition| partition.tick(&self.config, now_ms));
+            if self.partitions.values().any(Partition::has_ended_rounds) {
+                self.attempt(&[], &[]).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn committable<'a>(
+        &'a mut self,
+        reached: &'a SinkOffsets,
+    ) -> BoxFuture<'a, Result<SinkOffsets, ConnectError>> {
+        // Objects may extend into an interrupted batch, so the offset before that batch may fall
+        // inside an object.
+        let whole = reached.iter().filter(|(key, _)| !self.batch.contains_key(key));
+        let offsets = whole.map(|(key, reached)| {
+            (
+                key.clone(),
+                self.partitions.get(key).and_then(Partition::unstored_offset).unwrap_or(*reached),
+            )
+        });
+        Box::pin(ready(Ok(offsets.collect())))
+    }
+}
+
+fn partition_of(place: &RecordPlace) -> SinkPartition {
+    SinkPartition { topic: Arc::clone(&place.topic), partition: place.partition }
+}
+
+/// Computes a record's directory and timestamp. Returns `None` if the record is ignored.
+fn arrival(
+    config: &mut SinkConfig,
+    record: &ConnectRecord,
+    place: &RecordPlace,
+    now_ms: i64,
+) -> Result<Option<Arrival>, ConnectError> {
+    let needs_time = config.partitioner.is_by_time() || config.rotation.interval_ms.is_some();
+    let time_ms = match (record.value.value.is_null(), config.on_null) {
+        (true, OnNull::Ignore) => return Ok(None),
+        (true, OnNull::Refuse) => {
+            return Err(ConnectError::data("the value is null: see behavior.on.null.values"));
+        }
+        (false, _) if needs_time => Some(config.partitioner.time_ms(record, now_ms)?),
+        _ => None,
+    };
+    let prefix = config.partitioner.prefix(record, place, time_ms)?;
+    Ok(Some(Arrival { prefix, offset: place.offset, time_ms, now_ms, has_name: false }))
+}
+
+/// Uploads the ended rounds and the open round's full parts. Returns `false` if the deadline passes
+/// first.
+async fn upload(partition: &mut Partition, end: Instant) -> Result<bool, ConnectError> {
+    while partition.has_ended_rounds() {
+        if Instant::now() >= end {
+            return Ok(false);
+        }
+        partition.finish_some().await?;
+    }
+    partition.send_parts().await.map(|()| true)
+}
