@@ -37,7 +37,7 @@ fn settings_in_code_use_types_of_this_crate() {
 #[test]
 fn invalid_settings_are_named() {
     let pairs = [("bootstrap.servers", "127.0.0.1:9092"), ("max.poll.records", "many")];
-    let error = ConsumerConfig::from_pairs(pairs).expect_err("no number");
+    let error = ConsumerConfig::from_pairs(pairs).expect_err("the value is not a number");
     assert!(matches!(&error, ConfigError::Invalid { key, .. } if key == "max.poll.records"));
 }
 

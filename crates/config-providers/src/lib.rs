@@ -169,8 +169,10 @@ mod tests {
         let folder = tempfile::tempdir().expect("a directory");
         let secrets = folder.path().join("secrets");
         std::fs::create_dir(&secrets).expect("created");
-        std::fs::write(secrets.join("db.properties"), "password=s3\nuser=me\n").expect("written");
-        std::fs::write(folder.path().join("outside.properties"), "a=b\n").expect("written");
+        std::fs::write(secrets.join("db.properties"), "password=s3\nuser=me\n")
+            .expect("the write succeeds");
+        std::fs::write(folder.path().join("outside.properties"), "a=b\n")
+            .expect("the write succeeds");
         let path = |name: &str| folder.path().join(name).display().to_string();
         let providers = ConfigProviders::new(&properties(&[
             ("config.providers", "file,dir".to_owned()),
@@ -204,13 +206,13 @@ mod tests {
     #[test]
     fn settings_of_providers_are_done_with_after_the_look_up() {
         let folder = tempfile::tempdir().expect("a directory");
-        std::fs::write(folder.path().join("password"), "s3").expect("written");
+        std::fs::write(folder.path().join("password"), "s3").expect("the write succeeds");
         let mut settings = properties(&[
             ("config.providers", "dir".to_owned()),
             ("config.providers.dir.class", "DirectoryConfigProvider".to_owned()),
             ("k", format!("${{dir:{}:password}}", folder.path().display())),
         ]);
-        look_up(&mut settings).expect("a file that is there");
+        look_up(&mut settings).expect("the file exists");
         let expected = [("config.providers", "dir".to_owned()), ("k", "s3".to_owned())];
         assert_eq!(settings, properties(&expected));
     }
@@ -220,7 +222,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let file = directory.path().join("db");
         let content = "\u{feff}user=me\r\npassword=s3\r\n";
-        std::fs::write(&file, content).expect("written");
+        std::fs::write(&file, content).expect("the write succeeds");
         let mut settings = properties(&[
             ("config.providers", "file,dir".to_owned()),
             ("config.providers.file.class", "FileConfigProvider".to_owned()),

@@ -575,7 +575,7 @@ mod tests {
         let offset = Json::Integer(4);
         let records = vec![SourceRecord { record: record.clone(), partition, offset }];
         let line = codec.answer(&Answer::Records { records, ended: vec![Json::from("q")] });
-        let answer = codec.parse_answer(&line.expect("a line")).expect("an answer");
+        let answer = codec.parse_answer(&line.expect("a line")).expect("a response");
         let Answer::Records { records, ended } = answer else { panic!("records") };
         assert_eq!((&records[0].record, ended), (&record, vec![Json::from("q")]));
         let failed =

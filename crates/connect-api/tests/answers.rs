@@ -75,7 +75,7 @@ impl Envelope {
 
 fn config(question: &Json) -> Properties {
     let Some(Json::Object(members)) = question.get("config") else { return Properties::new() };
-    let text = |value: &Json| value.as_str().expect("text").to_owned();
+    let text = |value: &Json| value.as_str().expect("a valid string").to_owned();
     members.iter().map(|(key, value)| (key.clone(), text(value))).collect()
 }
 
@@ -92,7 +92,7 @@ fn transformed(question: &Json, envelope: &Envelope) -> Result<Json, ConnectErro
     if let Some(Json::Array(headers)) = question.get("headers") {
         for header in headers {
             let Json::Array(header) = header else { panic!("a pair") };
-            let key = header[0].as_str().expect("text").to_owned();
+            let key = header[0].as_str().expect("a valid string").to_owned();
             record.headers.push(Header { key, value: envelope.read(Some(&header[1]))? });
         }
     }
@@ -186,7 +186,7 @@ fn results_match_apache_kafka() {
                 ("message", error.message.into()),
             ])
         }));
-        let theirs = sorted(question.get("answer").expect("an answer").clone());
+        let theirs = sorted(question.get("answer").expect("a response").clone());
         let shown = question.to_string();
         if !is_same(&ours, &theirs) && !DIFFERENT.iter().any(|(part, _)| shown.contains(part)) {
             let question = shown.split(",\"answer\"").next().unwrap_or_default();

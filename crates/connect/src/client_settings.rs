@@ -244,14 +244,14 @@ mod tests {
         let other = Some("http://other.invalid/token");
         let strict = worker(&[]);
         let open = worker(&[(TOKEN_URLS, "http://other.invalid/token")]);
-        with(&strict, None).expect("the worker's own");
-        let error = with(&strict, other).expect_err("another one").to_string();
+        with(&strict, None).expect("the worker's URL is allowed");
+        let error = with(&strict, other).expect_err("other URLs are rejected").to_string();
         assert!(
             error.contains("http://other.invalid/token") && error.contains("not allowed"),
             "{error}"
         );
-        with(&open, other).expect("an allowed one");
-        assert!(with(&open, None).is_err(), "the list counts for the worker too");
+        with(&open, other).expect("a listed URL is allowed");
+        assert!(with(&open, None).is_err(), "the allowlist also applies to the worker");
     }
 
     #[test]
@@ -282,7 +282,7 @@ mod tests {
         };
         let values = |policy: &str, prefix: &str| layers_with(policy, prefix, &[]);
         let of_task = values("Principal", "task");
-        assert!(!of_task.contains_key(LOGIN_FILE), "it may have the worker's login");
+        assert!(!of_task.contains_key(LOGIN_FILE), "the file may hold the worker's credentials");
         assert!(!of_task.contains_key("sasl.jaas.config"));
         assert!(!of_task.contains_key("ssl.keystore.location"));
         assert!(of_task.contains_key("ssl.truststore.location"));
@@ -303,6 +303,9 @@ mod tests {
         );
         let of_producers = [("producer.security.protocol", "SASL_SSL")];
         let given = layers_with("Principal", "task", &of_producers);
-        assert!(given.contains_key(LOGIN_FILE), "the worker's file gives producers a login");
+        assert!(
+            given.contains_key(LOGIN_FILE),
+            "the worker's configuration gives producers credentials"
+        );
     }
 }

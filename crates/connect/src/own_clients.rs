@@ -186,6 +186,6 @@ mod tests {
         };
         assert!(is_refused(Plugins::default(), true));
         assert!(!is_refused(Plugins::default().with_trusted_logins(), true));
-        assert!(!is_refused(Plugins::default(), false), "it has no clients");
+        assert!(!is_refused(Plugins::default(), false), "the connector creates no clients");
     }
 }

@@ -276,8 +276,8 @@ mod tests {
             assert!(warnings.is_empty(), "{warnings:?}");
         }
         assert!(read("rest.extension.classes", "com.acme.Extension").is_err());
-        let missing =
-            WorkerConfig::read(Mode::Distributed, &properties(&[])).expect_err("no group");
+        let missing = WorkerConfig::read(Mode::Distributed, &properties(&[]))
+            .expect_err("group.id is missing");
         assert_eq!(
             missing.message,
             "Missing required configuration \"group.id\" which has no default value."

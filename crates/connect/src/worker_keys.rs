@@ -176,7 +176,7 @@ const fn number(name: &'static str, default: &'static str, least: i64, doc: &'st
 
 /// Settings for distributed mode.
 pub static DISTRIBUTED_KEYS: &[Key] = &[
-    Key::new("group.id", Text, "Name of the group of workers. Required.").rule(Rule::NonEmpty),
+    Key::new("group.id", Text, "ID of the worker group. Required.").rule(Rule::NonEmpty),
     Key::new("config.storage.topic", Text, "Topic that stores connector configurations. Required.")
         .rule(Rule::NonEmpty),
     Key::new("offset.storage.topic", Text, "Topic that stores source offsets. Required.")

@@ -31,8 +31,12 @@ impl Connector for Numbers {
     }
 
     fn config(&self) -> ConfigDef {
-        ConfigDef::new([ConfigKey::new("topic", ConfigType::String, "Topic for the numbers.")
-            .check(checks::non_empty)])
+        ConfigDef::new([ConfigKey::new(
+            "topic",
+            ConfigType::String,
+            "Topic to write the numbers to.",
+        )
+        .check(checks::non_empty)])
     }
 
     fn task_configs(

@@ -332,7 +332,7 @@ mod tests {
         assert_eq!(config.remote_assignor.as_deref(), Some("range"));
         let both = [("group.protocol", "consumer"), ("heartbeat.interval.ms", "3")];
         let expected = "heartbeat.interval.ms cannot be set when group.protocol=CONSUMER";
-        assert_eq!(read(&both).expect_err("of the other protocol"), expected);
+        assert_eq!(read(&both).expect_err("the setting belongs to the other protocol"), expected);
         let refused: [&[(&str, &str)]; 10] = [
             &[("auto.offset.reset", "middle")],
             &[("auto.offset.reset", "by_duration:PT-5S")],

@@ -201,10 +201,12 @@ impl Consumer {
             && (knows_wanted || self.metadata_refresh.attempts.is_multiple_of(2));
         self.metadata_refresh.task = Some(AbortOnDrop::new(async move {
             let names: Vec<&str> = wanted.iter().map(String::as_str).collect();
-            let topics = match by_id {
-                true => Topics::WithIds(&unresolved),
-                false if is_pattern => Topics::All,
-                false => Topics::Named { names: &names, create },
+            let topics = if by_id {
+                Topics::WithIds(&unresolved)
+            } else if is_pattern {
+                Topics::All
+            } else {
+                Topics::Named { names: &names, create }
             };
             let outcome = cluster.refresh_once(topics).await.map(|_| ());
             // Sending fails only after the consumer was dropped.

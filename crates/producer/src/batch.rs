@@ -263,9 +263,9 @@ mod tests {
         for index in 0..values {
             let value = [index as u8; 100];
             let content = Content { timestamp: 9, key: None, value: Some(&value), headers: &[] };
-            open.append(&content).expect("small");
+            open.append(&content).expect("within the size limit");
         }
-        open.seal(Order::new(3), numbers).expect("small")
+        open.seal(Order::new(3), numbers).expect("within the size limit")
     }
 
     #[test]

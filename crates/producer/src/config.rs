@@ -220,8 +220,8 @@ fn compression(properties: &mut Properties<'_>) -> Result<Compression, ConfigErr
     ] {
         let level = properties.whole(key, Compression::of(leveled).level())?;
         if leveled == kind {
-            compression =
-                Compression::with_level(kind, level).expect("the key has the codec's range");
+            compression = Compression::with_level(kind, level)
+                .expect("the level was validated against the codec's range");
         }
     }
     check_compression(compression)?;

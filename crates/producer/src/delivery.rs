@@ -246,7 +246,7 @@ mod tests {
                 let is_open = |context: &mut Context<'_>| {
                     Poll::Ready(Pin::new(&mut absorbing).poll(context).is_pending())
                 };
-                assert!(std::future::poll_fn(is_open).await, "part {place} is open");
+                assert!(std::future::poll_fn(is_open).await, "part {place} is pending");
                 part.settle(if failing == Some(place) { refused() } else { appended.clone() });
             }
             let result = absorbing.await;
@@ -268,9 +268,9 @@ mod tests {
             of_records: vec![(1, ErrorCode::InvalidTimestamp.into())],
         }));
         assert_eq!(second.await.expect("appended").offset, 11);
-        let error = fourth.await.expect_err("refused");
+        let error = fourth.await.expect_err("should be rejected");
         assert_eq!(error.code(), Some(ErrorCode::InvalidTimestamp));
-        assert!(!parts[0].fail(Error::Closed), "the first result counts");
+        assert!(!parts[0].fail(Error::Closed), "the first result wins");
         whole.wait().await;
     }
 }

@@ -109,8 +109,8 @@ mod tests {
         sequences.acknowledge(1, 1);
         assert!(sequences.is_complete());
         sequences.acknowledge(i32::MAX - 4, 5);
-        assert!(sequences.is_complete(), "an older answer takes nothing back");
-        let second = first.next().expect("epochs left");
+        assert!(sequences.is_complete(), "a stale acknowledgement has no effect");
+        let second = first.next().expect("the epoch is not exhausted");
         assert!(sequences.is_stale(second));
         sequences.restart(second);
         assert_eq!(sequences.take(1), 0);

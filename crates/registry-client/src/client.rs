@@ -480,7 +480,7 @@ fn status_of(code: u32) -> u32 {
 }
 
 fn id_of(details: &SchemaDetails) -> i32 {
-    details.id.expect("answers about schemas that were sent have an id")
+    details.id.expect("registration and lookup responses have an ID")
 }
 
 fn request(

@@ -39,9 +39,9 @@ fn cases() -> Vec<Case> {
     let converter = JsonConverter::with_schemas().keeping_nulls(true);
     let case = |line: &str| {
         let line = Json::parse(line.as_bytes()).expect("JSON");
-        let part = |name: &str| line.get(name).cloned().expect("there");
+        let part = |name: &str| line.get(name).cloned().expect("the value is present");
         let envelope = Json::object(["schema", "payload"].map(|name| (name, part(name))));
-        let name = part("name").as_str().expect("a text").to_owned();
+        let name = part("name").as_str().expect("a string").to_owned();
         let value = converter.read(&envelope).unwrap_or_else(|error| panic!("{name}: {error}"));
         let settings = settings(&line);
         Case { name, line, settings, value }
@@ -106,14 +106,17 @@ fn read<F: Format>(line: &Json, schema: &ParsedSchema, data: &[u8]) -> (String, 
     let format = F::new(&settings(line));
     let version = (F::TYPE == SchemaType::Avro).then_some(3);
     let path = if F::TYPE == SchemaType::Protobuf { vec![0] } else { Vec::new() };
-    let understood = format.understand(schema, &path, version).expect("understood").expect("there");
-    let value = format.read(schema, &path, Some(&understood), data).expect("read");
+    let understood = format
+        .understand(schema, &path, version)
+        .expect("the schema converts")
+        .expect("the value is present");
+    let value = format.read(schema, &path, Some(&understood), data).expect("the data is readable");
     // Serialize a null value to get only the schema.
     let optional = Schema { optional: true, ..(*understood).clone() };
     let bytes =
         JsonConverter::with_schemas().to_bytes("", &SchemaAndValue::new(optional, Value::Null));
     let envelope = Json::parse(&bytes.expect("JSON").expect("not null")).expect("JSON");
-    (envelope.get("schema").expect("there").to_string(), value.to_string())
+    (envelope.get("schema").expect("the value is present").to_string(), value.to_string())
 }
 
 #[test]
@@ -122,13 +125,13 @@ fn schemas_and_data_are_read_as_by_confluents_converter() {
     for line in READ.lines() {
         let line = Json::parse(line.as_bytes()).expect("JSON");
         let part = |name: &str| line.get(name).and_then(Json::as_str).unwrap_or_default();
-        let data = line.get("data").expect("there").to_string();
+        let data = line.get("data").expect("the value is present").to_string();
         let parse = |kind| ParsedSchema::parse(kind, part("text"), &[], true).expect("valid");
         let mut bytes = Vec::new();
         let (schema, value) = match part("kind") {
             "avro" => {
                 let parsed = parse(SchemaType::Avro);
-                let ParsedSchema::Avro(avro) = &parsed else { panic!("it is Avro") };
+                let ParsedSchema::Avro(avro) = &parsed else { panic!("expected an Avro schema") };
                 let data = ottla_registry::json::Json::parse(&data).expect("JSON");
                 encode(avro, &data, Form::Tagged, &mut bytes).expect("encoded");
                 read::<Avro>(&line, &parsed, &bytes)
@@ -136,14 +139,16 @@ fn schemas_and_data_are_read_as_by_confluents_converter() {
             "json" => read::<JsonSchema>(&line, &parse(SchemaType::Json), data.as_bytes()),
             _ => {
                 let parsed = parse(SchemaType::Protobuf);
-                let ParsedSchema::Protobuf(file) = &parsed else { panic!("it is Protobuf") };
+                let ParsedSchema::Protobuf(file) = &parsed else {
+                    panic!("expected a Protobuf schema")
+                };
                 let message = protobuf::message_at(file, &[0]).expect("a message");
                 let data: serde_json::Value = serde_json::from_str(&data).expect("JSON");
                 protobuf::encode(message, data, &mut bytes).expect("encoded");
                 read::<Protobuf>(&line, &parsed, &bytes)
             }
         };
-        let expected = line.get("connect").expect("there").to_string();
+        let expected = line.get("connect").expect("the value is present").to_string();
         if schema != expected || value != part("value") {
             let name = part("name");
             found
@@ -166,8 +171,12 @@ fn frequently_referenced_types_are_converted_once() {
     let text = format!("syntax = \"proto3\";\n{messages}message M{TYPES} {{ int32 x = 1; }}\n");
     let parsed = ParsedSchema::parse(SchemaType::Protobuf, &text, &[], true).expect("valid");
     let format = Protobuf::new(&Properties::new());
-    let schema = format.understand(&parsed, &[0], None).expect("understood").expect("there");
-    let value = format.read(&parsed, &[0], Some(&schema), &[10, 2, 18, 0]).expect("read");
+    let schema = format
+        .understand(&parsed, &[0], None)
+        .expect("the schema converts")
+        .expect("the value is present");
+    let value =
+        format.read(&parsed, &[0], Some(&schema), &[10, 2, 18, 0]).expect("the data is readable");
     assert_eq!(value.to_string(), "Struct{a=Struct{b=Struct{}}}");
 
     let definition = |index: usize| {
@@ -180,7 +189,11 @@ fn frequently_referenced_types_are_converted_once() {
     );
     let parsed = ParsedSchema::parse(SchemaType::Json, &text, &[], true).expect("valid");
     let format = JsonSchema::new(&Properties::new());
-    let schema = format.understand(&parsed, &[], None).expect("understood").expect("there");
-    let value = format.read(&parsed, &[], Some(&schema), br#"{"a":{}}"#).expect("read");
+    let schema = format
+        .understand(&parsed, &[], None)
+        .expect("the schema converts")
+        .expect("the value is present");
+    let value =
+        format.read(&parsed, &[], Some(&schema), br#"{"a":{}}"#).expect("the data is readable");
     assert_eq!(value.to_string(), "Struct{a=Struct{}}");
 }

@@ -395,10 +395,12 @@ mod tests {
                 let asked = request(&mut stream);
                 seen.lock().push(asked.clone());
                 let is_refused = asked.starts_with("post ") && std::mem::take(&mut is_away);
-                let (status, body) = match is_refused {
-                    true => (500, r#"{"error_code":50001,"message":"no broker"}"#),
-                    false if asked.contains("/associations/") => (associations, ""),
-                    false => (200, r#"{"version":3,"id":1,"schema":"\"string\""}"#),
+                let (status, body) = if is_refused {
+                    (500, r#"{"error_code":50001,"message":"no broker"}"#)
+                } else if asked.contains("/associations/") {
+                    (associations, "")
+                } else {
+                    (200, r#"{"version":3,"id":1,"schema":"\"string\""}"#)
                 };
                 let head = format!(
                     "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
@@ -418,11 +420,13 @@ mod tests {
             let properties = Properties::from([("schema.registry.url".to_owned(), url)]);
             let converter = RegistryConverter::<Avro>::new(&properties).expect("valid");
             let bytes = Bytes::from_static(&[0, 0, 0, 0, 1, 2, b'x']);
-            let prepare = || converter.prepare_to_value("t", Some(&bytes)).expect("not known yet");
+            let prepare = || {
+                converter.prepare_to_value("t", Some(&bytes)).expect("the schema is not cached yet")
+            };
             // The registry is unavailable at first.
-            assert!(prepare().await.expect_err("no broker").is_retriable());
+            assert!(prepare().await.expect_err("the brokers are unavailable").is_retriable());
             requests.lock().clear();
-            prepare().await.expect("known now");
+            prepare().await.expect("the lookup succeeds");
             let requests = requests.lock();
             let count = |part: &str| requests.iter().filter(|line| line.contains(part)).count();
             assert_eq!(count("/associations/"), 1, "{requests:?}");
@@ -436,11 +440,17 @@ mod tests {
         let properties = Properties::from([("schema.registry.url".to_owned(), url)]);
         let converter = RegistryConverter::<Avro>::new(&properties).expect("valid");
         let bytes = Bytes::from_static(&[0, 0, 0, 0, 1, 2, b'x']);
-        let prepared = converter.prepare_to_value("t", Some(&bytes)).expect("not known yet").await;
-        assert!(prepared.expect_err("no broker").is_retriable());
-        let prepared = converter.prepare_to_value("t", Some(&bytes)).expect("not known yet").await;
-        prepared.expect("known now");
-        let read = converter.to_value("t", Some(&bytes)).expect("read");
+        let prepared = converter
+            .prepare_to_value("t", Some(&bytes))
+            .expect("the schema is not cached yet")
+            .await;
+        assert!(prepared.expect_err("the brokers are unavailable").is_retriable());
+        let prepared = converter
+            .prepare_to_value("t", Some(&bytes))
+            .expect("the schema is not cached yet")
+            .await;
+        prepared.expect("the lookup succeeds");
+        let read = converter.to_value("t", Some(&bytes)).expect("the data is readable");
         assert_eq!(read.value, Value::String("x".to_owned()));
         assert_eq!(read.schema.expect("a schema").version, Some(3));
     }

@@ -204,10 +204,10 @@ mod tests {
         let parsed = ParsedSchema::parse(SchemaType::Protobuf, &text, &[], true)
             .unwrap_or_else(|error| panic!("{error}\n{text}"));
         let mut bytes = Vec::new();
-        format.write(&parsed, value, &mut bytes).expect("written");
+        format.write(&parsed, value, &mut bytes).expect("the write succeeds");
         let path = format.path(value).expect("a message");
-        let schema = format.understand(&parsed, &path, None).expect("understood");
-        (text, format.read(&parsed, &path, schema.as_ref(), &bytes).expect("read"))
+        let schema = format.understand(&parsed, &path, None).expect("the schema converts");
+        (text, format.read(&parsed, &path, schema.as_ref(), &bytes).expect("the data is readable"))
     }
 
     #[test]
@@ -274,14 +274,15 @@ mod tests {
                 google.protobuf.Struct data = 4; }"#;
         let format = Protobuf::new(&Properties::new());
         let parsed = ParsedSchema::parse(SchemaType::Protobuf, text, &[], true).expect("valid");
-        let schema = format.understand(&parsed, &[0], None).expect("understood");
+        let schema = format.understand(&parsed, &[0], None).expect("the schema converts");
         let json = r#"{"name":"a","below":[{"name":"b"},{"name":"c","below":[{"name":"d"}]}],
             "others":{"x":{"name":"e"}},"data":{"n":[1.5,{"m":"z"}]}}"#;
         let json: serde_json::Value = serde_json::from_str(json).expect("JSON");
         let message = protobuf::message_at(schema_of(&parsed).expect("Protobuf"), &[0]);
         let mut bytes = Vec::new();
         protobuf::encode(message.expect("a message"), json, &mut bytes).expect("encoded");
-        let value = format.read(&parsed, &[0], schema.as_ref(), &bytes).expect("read");
+        let value =
+            format.read(&parsed, &[0], schema.as_ref(), &bytes).expect("the data is readable");
         let shown = value.to_string();
         assert!(shown.starts_with("Struct{name=a,below=[Struct{name=b,"), "{shown}");
         assert!(shown.contains("string_value=z") && shown.contains("number_value=1.5"), "{shown}");

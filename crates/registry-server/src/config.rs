@@ -267,7 +267,8 @@ mod tests {
         ] {
             assert!(read(text).is_err(), "{text}");
         }
-        let refusal = read("schema.validate.fields=true").expect_err("refused").to_string();
+        let refusal =
+            read("schema.validate.fields=true").expect_err("should be rejected").to_string();
         assert!(refusal.contains("hint: "), "{refusal}");
     }
 

@@ -143,7 +143,7 @@ impl GroupProtocolHandler for Protocol {
 }
 
 fn encoded(message: &impl serde::Serialize) -> Bytes {
-    serde_json::to_vec(message).expect("texts and numbers have a JSON form").into()
+    serde_json::to_vec(message).expect("election messages serialize to JSON").into()
 }
 
 /// Waits until shutdown begins.

@@ -156,7 +156,7 @@ fn identity(config: &RegistryConfig, listeners: &[(Address, HttpListener)]) -> I
     let port = listener.map(|(_, bound)| bound.address().port());
     let port = config.host_port.or(port).unwrap_or_default();
     let is_secure = listener.is_some_and(|(address, _)| address.is_secure);
-    Identity::new((host, port), is_secure, config.may_write, &config.topic)
+    Identity::new(host, port, is_secure, config.may_write, &config.topic)
 }
 
 fn routes(app: Arc<App>, front: Front) -> Router {

@@ -88,7 +88,7 @@ impl Writer {
             // The producer is put back only after the store has applied the records. After a
             // failure, the next write therefore first reads what was actually written.
             let active =
-                self.active.take().expect("a producer is there before anything is written");
+                self.active.take().expect("the producer is created before the first write");
             self.append(&active.producer, &entries).await?;
             self.active = Some(Active { used: Instant::now(), ..active });
         }

@@ -109,18 +109,20 @@ pub fn check(
     }
     let mut messages = Vec::new();
     if level.is_backward() {
-        messages.extend(unreadable((update, "new"), (previous, "old"), policy));
+        messages.extend(unreadable(update, "new", previous, "old", policy));
     }
     if level.is_forward() {
-        messages.extend(unreadable((previous, "old"), (update, "new"), policy));
+        messages.extend(unreadable(previous, "old", update, "new", policy));
     }
     messages
 }
 
 /// Returns the reasons why `reader` cannot read data written with `writer`.
 fn unreadable(
-    (reader, reader_name): (&ParsedSchema, &str),
-    (writer, writer_name): (&ParsedSchema, &str),
+    reader: &ParsedSchema,
+    reader_name: &str,
+    writer: &ParsedSchema,
+    writer_name: &str,
     policy: Policy,
 ) -> Vec<String> {
     let differences = match (writer, reader) {

@@ -45,7 +45,8 @@ impl State {
     fn register(&mut self, subject: &str, text: &str) {
         let subject = Subject::parse(subject);
         let schema = schema(text).expect("valid");
-        self.change(Request::Register { subject, schema, id: None, version: None }).expect("taken");
+        self.change(Request::Register { subject, schema, id: None, version: None })
+            .expect("the request is accepted");
     }
 
     fn change(&mut self, request: Request) -> Result<(), u32> {

@@ -8,11 +8,11 @@ use ottla_registry::schema::avro::AvroSchema;
 
 fn golden(name: &str, part: &str) -> Vec<Json> {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/registry").join(name);
-    let json = Json::parse(&std::fs::read_to_string(file).expect("the files have this form"))
-        .expect("the files have this form");
-    json.as_object().expect("the files have this form")[part]
+    let json = Json::parse(&std::fs::read_to_string(file).expect("a well-formed fixture"))
+        .expect("a well-formed fixture");
+    json.as_object().expect("a well-formed fixture")[part]
         .as_array()
-        .expect("the files have this form")
+        .expect("a well-formed fixture")
         .to_vec()
 }
 
@@ -54,9 +54,9 @@ fn pairs_are_judged_as_by_apache_avro() {
 
 fn expected_text(incompatibility: &Json) -> String {
     let part = |name: &str| {
-        incompatibility.as_object().expect("the files have this form")[name]
+        incompatibility.as_object().expect("a well-formed fixture")[name]
             .as_text()
-            .expect("the files have this form")
+            .expect("a well-formed fixture")
             .to_owned()
     };
     format!("{} {}: {}", part("type"), part("location"), part("message"))

@@ -367,7 +367,7 @@ fn null_removes_a_setting_and_others_stay() {
         (change("s", r#"{"alias":"t","normalize":true,"aliasForDeks":"k"}"#), "done"),
         (change("s", r#"{"alias":null,"compatibilityPolicy":"LENIENT"}"#), "done"),
     ]);
-    let config = registry.config(Some(&Subject::parse("s"))).expect("its own");
+    let config = registry.config(Some(&Subject::parse("s"))).expect("the subject has a config");
     assert_eq!((config.alias, config.normalize), (None, Some(true)));
     assert_eq!(config.alias_for_deks.as_deref(), Some("k"));
     assert_eq!(config.compatibility_policy, Some(PolicyName::Lenient));
@@ -618,12 +618,18 @@ fn retried_tag_request_creates_no_second_version() {
     };
     let tagged = |registry: &Registry, tag: &str| {
         let request = TagRequest { tags: tags(tag), ..TagRequest::default() };
-        registry.decide_tags(&subject, VersionNumber::Number(1), request).expect("allowed")
+        registry
+            .decide_tags(&subject, VersionNumber::Number(1), request)
+            .expect("the request is accepted")
     };
     let registered = |id, version| Response::Registered { id, version };
     let (response, entries) = tagged(&registry, "PII");
     let first = registry.without_repetition(response, entries);
-    assert_eq!((&first.0, first.1.is_empty()), (&registered(2, 2), false), "nobody did it before");
+    assert_eq!(
+        (&first.0, first.1.is_empty()),
+        (&registered(2, 2), false),
+        "the first attempt creates a version"
+    );
     apply(&mut registry, &first.1);
     let (response, entries) = tagged(&registry, "PII");
     assert_eq!(response, registered(3, 3), "as in Confluent's registry");
@@ -633,11 +639,11 @@ fn retried_tag_request_creates_no_second_version() {
 
     // Tags can also be set in the registration request.
     let Request::Register { subject, schema, id, version } = register("s", A) else {
-        panic!("it is a registration");
+        panic!("expected a registration");
     };
     let schema = SchemaRequest { tags: tags("PII"), ..schema };
     let request = Request::Register { subject, schema, id, version };
-    let (response, entries) = registry.decide_change(request).expect("allowed");
+    let (response, entries) = registry.decide_change(request).expect("the request is accepted");
     assert_eq!(registry.without_repetition(response, entries), (registered(2, 2), Vec::new()));
 }
 
@@ -671,7 +677,7 @@ fn topic(registry: &mut Registry, records: &[(&str, Option<&str>)]) {
 
 /// Executes a request, and returns the keys that it writes tombstones for.
 fn ended(registry: &mut Registry, request: Request) -> Vec<String> {
-    let (_, entries) = registry.decide_change(request).expect("allowed");
+    let (_, entries) = registry.decide_change(request).expect("the request is accepted");
     let mut written: Vec<(Vec<u8>, Option<Vec<u8>>)> =
         registry.unfinished_keys().into_iter().map(|key| (key, None)).collect();
     for entry in &entries {
@@ -683,7 +689,7 @@ fn ended(registry: &mut Registry, request: Request) -> Vec<String> {
         registry.apply_written(key, &entry, 8);
     }
     let ended = written.into_iter().filter(|(_, value)| value.is_none());
-    ended.map(|(key, _)| String::from_utf8(key).expect("text")).collect()
+    ended.map(|(key, _)| String::from_utf8(key).expect("a valid string")).collect()
 }
 
 #[test]
@@ -769,7 +775,8 @@ fn schemas_are_found_in_the_text_of_other_programs_and_of_version_0_1_0() {
     ] {
         let found = registry.lookup(&Subject::parse(subject), schema.clone(), false);
         assert_eq!(found.is_ok(), subject != "other", "{subject}");
-        let answer = registry.decide_change(register(subject, schema)).expect("allowed").0;
+        let answer =
+            registry.decide_change(register(subject, schema)).expect("the request is accepted").0;
         assert_eq!(answer, Response::Registered { id, version }, "{subject}");
     }
 }
@@ -850,7 +857,7 @@ fn ids_and_versions_of_records_that_cannot_be_read_are_not_given_again() {
     other.apply_unread(&key.map(|byte| if byte == b'1' { b'3' } else { byte }), Some(b"?"));
     assert_eq!(run(&mut other, import(":.eu:s", A, 9, 2)), "9/2");
     // A later record with the same key releases the version.
-    topic(&mut other, &[(std::str::from_utf8(key).expect("text"), None)]);
+    topic(&mut other, &[(std::str::from_utf8(key).expect("a valid string"), None)]);
     assert_eq!(run(&mut other, import(":.eu:s", A, 9, 1)), "9/1");
 }
 
@@ -874,9 +881,10 @@ fn schemas_keep_their_ids_when_they_are_imported_again_after_an_upgrade() {
         version: Some(1),
     };
     assert_eq!(run(&mut registry, protobuf("b", "message A{} message N{}")), "2/1");
-    let (_, stored) =
-        registry.version(&Subject::parse("b"), VersionNumber::Latest, false).expect("there");
-    assert_eq!(stored.content.schema, earlier, "an id has one text");
+    let (_, stored) = registry
+        .version(&Subject::parse("b"), VersionNumber::Latest, false)
+        .expect("the value is present");
+    assert_eq!(stored.content.schema, earlier, "an ID maps to one schema");
     assert_eq!(run(&mut registry, protobuf("c", "message A{} message M{}")), "42205");
 }
 
@@ -896,10 +904,13 @@ fn unreadable_records_keep_their_ids_and_versions() {
         registry.apply_unread(other.as_bytes(), Some(b"?"));
     }
     assert_eq!((registry.last_id("."), registry.last_id(".eu")), (8, 0));
-    assert_eq!(registry.versions(&Subject::parse("s"), true).expect("there").len(), 1);
+    assert_eq!(
+        registry.versions(&Subject::parse("s"), true).expect("the value is present").len(),
+        1
+    );
     let mut topic = BTreeMap::new();
     for (request, expected) in [(register("s", A_B), (9, 4)), (register("t", "\"int\""), (10, 1))] {
-        let (response, entries) = registry.decide_change(request).expect("allowed");
+        let (response, entries) = registry.decide_change(request).expect("the request is accepted");
         let (id, version) = expected;
         assert_eq!(response, Response::Registered { id, version });
         apply(&mut registry, &entries);
@@ -923,7 +934,8 @@ fn ids_that_an_import_replaces_are_not_given_again() {
         (import("s", A, 7, 1), "7/1"),
         (import("t", A, 7, 1), "42205"),
     ]);
-    let (_, entries) = registry.decide_change(import("s", A_B, 3, 1)).expect("allowed");
+    let (_, entries) =
+        registry.decide_change(import("s", A_B, 3, 1)).expect("the request is accepted");
     apply(&mut registry, &entries);
     // The record of id 7 is compacted away.
     let mut restarted = Registry::default();

@@ -87,8 +87,8 @@ impl WriterSettings {
     ) -> Result<WriterSchema, Error> {
         let config = &self.config;
         let parsed = load(registry, schema).await?;
-        let place = (topic, config.field);
-        let subject = self.subjects.find(registry, place, (&parsed, &schema.schema)).await?;
+        let subject =
+            self.subjects.find(registry, topic, config.field, &parsed, &schema.schema).await?;
         let details = match &self.choice {
             _ if config.auto_register => {
                 registry.registered(&subject, schema, config.normalize).await?
@@ -239,7 +239,7 @@ impl ReaderSettings {
             Some(subject) => subject,
             None => {
                 let text = &details.schema.schema;
-                self.subjects.by_rule((topic, self.field()), (&parsed, text))?
+                self.subjects.by_rule(topic, self.field(), &parsed, text)?
             }
         };
         let missed = match &self.latest {

@@ -63,8 +63,7 @@ impl SubjectNames {
         Ok(Self { cluster: Some(text(CLUSTER).unwrap_or(ANY_CLUSTER).to_owned()), rule })
     }
 
-    /// Returns the subject for a topic's keys or values. `schema` is the parsed schema and its
-    /// text.
+    /// Returns the subject for a topic's keys or values. `text` is the source of `schema`.
     ///
     /// # Errors
     /// Fails if the registry is unreachable, or if the topic has several associated subjects, or
@@ -72,12 +71,14 @@ impl SubjectNames {
     pub async fn find(
         &self,
         registry: &RegistryClient,
-        (topic, field): (&str, Field),
-        schema: (&ParsedSchema, &str),
+        topic: &str,
+        field: Field,
+        schema: &ParsedSchema,
+        text: &str,
     ) -> Result<String, Error> {
         match self.associated(registry, topic, field).await? {
             Some(subject) => Ok(subject),
-            None => self.by_rule((topic, field), schema),
+            None => self.by_rule(topic, field, schema, text),
         }
     }
 
@@ -88,8 +89,10 @@ impl SubjectNames {
     /// schema has none.
     pub fn by_rule(
         &self,
-        (topic, field): (&str, Field),
-        (schema, text): (&ParsedSchema, &str),
+        topic: &str,
+        field: Field,
+        schema: &ParsedSchema,
+        text: &str,
     ) -> Result<String, Error> {
         match self.rule {
             Some(SubjectNameStrategy::TopicName) => Ok(field.subject(topic)),

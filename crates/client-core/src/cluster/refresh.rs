@@ -297,7 +297,7 @@ impl Cluster {
         let mut further: Vec<i32> = newest.nodes.keys().copied().collect();
         while further.len() > EXTRA_BROKERS_MAX {
             let drawn = self.inner.random.below(further.len() as u64);
-            further.swap_remove(usize::try_from(drawn).expect("an index"));
+            further.swap_remove(usize::try_from(drawn).expect("the index fits in a usize"));
         }
         let versions = <MetadataRequest as Message>::VERSIONS;
         let requests: Arc<[_]> = versions.clone().map(|version| request(version, topics)).collect();

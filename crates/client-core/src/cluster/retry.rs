@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_clock::Random;
+use ottla_time::{ExponentialBackoff, with_jitter};
 use tokio::time::Instant;
 
 use super::Boxed;
@@ -25,11 +26,8 @@ impl Backoff {
     /// Returns the delay after `failures` failures. `chance` is a random number that determines the
     /// jitter.
     pub fn after(&self, failures: u32, chance: u64) -> Duration {
-        let doublings = failures.saturating_sub(1).min(30);
-        let exact = self.first.saturating_mul(1 << doublings).min(self.limit);
-        // Between 0.8 and 1.2, in thousandths.
-        let factor = 800 + (chance % 401) as u32;
-        (exact * factor / 1000).min(self.limit)
+        let delay = ExponentialBackoff::new(self.first, self.limit).delay_after(failures);
+        with_jitter(delay, chance).min(self.limit)
     }
 }
 

@@ -55,7 +55,8 @@ async fn serve_requests(simulated: &SimulatedCluster, node: i32, stream: DuplexS
     let read = async {
         let requests_in = requests_in;
         while let Ok(length) = incoming.read_i32().await {
-            let mut bytes = vec![0; usize::try_from(length).expect("the client's own length")];
+            let mut bytes =
+                vec![0; usize::try_from(length).expect("the client sends a valid length")];
             if incoming.read_exact(&mut bytes).await.is_err() {
                 break;
             }
@@ -114,7 +115,7 @@ async fn respond_to_all(
 
 async fn respond_to(simulated: &SimulatedCluster, node: i32, bytes: &Bytes) -> Option<Bytes> {
     let mut reader = Reader::new(bytes);
-    let start = decode_request_header(&mut reader).expect("the client's own request");
+    let start = decode_request_header(&mut reader).expect("the client sends valid requests");
     let version = start.header.request_api_version;
     match start.api_key {
         ApiKey::ApiVersions => {
@@ -241,7 +242,7 @@ async fn coordinated(
 }
 
 fn decode<R: Request>(start: &RequestStart, reader: &mut Reader<'_>) -> R {
-    R::decode(reader, start.header.request_api_version).expect("the client's own request")
+    R::decode(reader, start.header.request_api_version).expect("the client sends valid requests")
 }
 
 fn respond<R: Request>(start: &RequestStart, response: &R::Response) -> Option<Bytes> {
@@ -250,9 +251,9 @@ fn respond<R: Request>(start: &RequestStart, response: &R::Response) -> Option<B
     let mut header = Writer::contiguous(64);
     encode_response_header(&mut header, R::API_KEY, version, id).expect("a small header");
     let header = header.into_bytes();
-    let body = response.encode_to_bytes(version).expect("what the version can carry");
+    let body = response.encode_to_bytes(version).expect("the response is valid in this version");
     let mut bytes = BytesMut::new();
-    bytes.put_i32(i32::try_from(header.len() + body.len()).expect("small"));
+    bytes.put_i32(i32::try_from(header.len() + body.len()).expect("within the size limit"));
     bytes.put(header);
     bytes.put(body);
     Some(bytes.freeze())
@@ -362,8 +363,8 @@ fn produce(
         for data in &topic.partition_data {
             let records = data.records.as_ref().and_then(|records| records.bytes());
             let bytes = records.expect("a producer sends records");
-            let batch = BatchView::first(bytes).expect("the client's own batch");
-            batch.check_crc().expect("the client's own checksum");
+            let batch = BatchView::first(bytes).expect("the client sends valid batches");
+            batch.check_crc().expect("the client sends a valid checksum");
             let (code, base_offset) = write(simulated, &mut state, node, data.index, &batch);
             partition_responses.push(PartitionProduceResponse {
                 index: data.index,

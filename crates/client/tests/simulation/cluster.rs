@@ -194,10 +194,12 @@ impl SimulatedCluster {
         let node: i32 = digits.and_then(|id| id.parse().ok()).expect("an advertised address");
         let is_up = state.nodes.get(&node).is_some_and(|node| node.is_up);
         let delay = self.dice.millis(0, 3);
-        let outcome = match is_up && !self.dice.in_thousand(state.faults.connect_failure) {
-            true => ConnectOutcome::Accept(state.takes_over.unwrap_or(node)),
-            false if self.dice.in_thousand(800) => ConnectOutcome::Refuse,
-            false => ConnectOutcome::Ignore,
+        let outcome = if is_up && !self.dice.in_thousand(state.faults.connect_failure) {
+            ConnectOutcome::Accept(state.takes_over.unwrap_or(node))
+        } else if self.dice.in_thousand(800) {
+            ConnectOutcome::Refuse
+        } else {
+            ConnectOutcome::Ignore
         };
         (delay, outcome)
     }

@@ -34,7 +34,7 @@ fn cut_off_leader(simulated: &SimulatedCluster) {
 /// Creates a client that still knows the former leader and has to fetch metadata from it.
 async fn stale_client(simulated: &Arc<SimulatedCluster>, config: &ConsumerConfig) -> Cluster {
     let cluster = connect(simulated, &config.client);
-    cluster.metadata_of(&[TOPIC]).await.expect("a broker answers");
+    cluster.metadata_of(&[TOPIC]).await.expect("a broker responds");
     cut_off_leader(simulated);
     cluster
 }
@@ -46,13 +46,13 @@ fn end_offsets_come_from_the_successor_of_an_isolated_leader() {
         let end = in_virtual_time(async {
             let config = ConsumerConfig::new("n1:9092", None);
             let cluster = stale_client(&simulated, &config).await;
-            cluster.metadata_from_several(&[TOPIC]).await.expect("the brokers answer");
+            cluster.metadata_from_several(&[TOPIC]).await.expect("the brokers respond");
             let query = (TopicPartition::new(TOPIC, 0), OffsetSpec::Latest);
             let admin = Admin::new(cluster);
             let mut found = admin
                 .list_offsets(&[query], IsolationLevel::ReadUncommitted)
                 .await
-                .expect("a leader answers");
+                .expect("a leader responds");
             found.remove(0).1.expect("an offset").offset
         });
         assert_eq!(end, 2, "seed {seed}");

@@ -164,10 +164,12 @@ pub fn list_offsets(
         let partitions = topic.partitions.iter().map(|asked| {
             let partition = &state.partitions[asked.partition_index as usize];
             let (leader, own_epoch) = partition.leader_seen_by(node);
-            let code = match leader == Some(node) {
-                true if asked.current_leader_epoch > own_epoch => ErrorCode::UnknownLeaderEpoch,
-                true => ErrorCode::None,
-                false => ErrorCode::NotLeaderOrFollower,
+            let code = if leader != Some(node) {
+                ErrorCode::NotLeaderOrFollower
+            } else if asked.current_leader_epoch > own_epoch {
+                ErrorCode::UnknownLeaderEpoch
+            } else {
+                ErrorCode::None
             };
             ListOffsetsPartitionResponse {
                 partition_index: asked.partition_index,

@@ -214,8 +214,8 @@ fn group_of_another_protocol_type_refuses_the_member() {
         let cluster = connect(&simulated, &client);
         let config = GroupMemberConfig::new(client, "g", "other");
         let mut other = GroupMember::new(cluster, config, Box::new(Names("other")));
-        let error = next(&mut other).await.expect_err("refused");
+        let error = next(&mut other).await.expect_err("should be rejected");
         assert_eq!(error.code(), Some(ErrorCode::InconsistentGroupProtocol));
-        assert!(timeout(SETTLED, one.poll()).await.is_err(), "the group goes on");
+        assert!(timeout(SETTLED, one.poll()).await.is_err(), "the group stays active");
     });
 }

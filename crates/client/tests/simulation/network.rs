@@ -45,7 +45,7 @@ impl Clock for SteppingClock {
     }
 
     fn monotonic(&self) -> Duration {
-        panic!("the client waits by tokio's clock")
+        panic!("the client uses tokio's clock for timers")
     }
 }
 

@@ -42,12 +42,12 @@ fn stream_returns_all_records_and_gives_the_consumer_back() {
         let mut stream = consumer(5).await.into_stream();
         for offset in 0..4 {
             let next = poll_fn(|context| Pin::new(&mut stream).poll_next(context)).await;
-            assert_eq!(next.expect("endless").expect("readable").offset, offset);
+            assert_eq!(next.expect("the stream never ends").expect("readable").offset, offset);
         }
         let partition = TopicPartition::new(TOPIC, 0);
         stream.consumer().seek(&partition, 1).expect("assigned");
         let next = poll_fn(|context| Pin::new(&mut stream).poll_next(context)).await;
-        assert_eq!(next.expect("endless").expect("readable").offset, 1);
+        assert_eq!(next.expect("the stream never ends").expect("readable").offset, 1);
         assert_eq!(stream.into_consumer().recv().await.expect("readable").offset, 2);
     });
 }

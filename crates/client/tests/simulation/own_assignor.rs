@@ -43,9 +43,17 @@ impl PartitionAssignor for RequestedPartitionsAssignor {
         members: Vec<AssignorMember>,
     ) -> BoxFuture<'a, Result<BTreeMap<String, AssignedPartitions>, Error>> {
         Box::pin(async move {
-            assert_eq!(cluster.metadata().topic(TOPIC).expect("fresh").partitions.len(), 4);
+            assert_eq!(
+                cluster
+                    .metadata()
+                    .topic(TOPIC)
+                    .expect("the topic is in the metadata")
+                    .partitions
+                    .len(),
+                4
+            );
             let assign = |member: AssignorMember| {
-                let requested_partitions = member.user_data.expect("a wish");
+                let requested_partitions = member.user_data.expect("the member sends user data");
                 let digits = requested_partitions.iter().map(|digit| i32::from(digit - b'0'));
                 let partitions = digits.map(|index| TopicPartition::new(TOPIC, index)).collect();
                 (
@@ -59,7 +67,7 @@ impl PartitionAssignor for RequestedPartitionsAssignor {
 
     fn on_assignment(&self, assignment: &AssignedPartitions, group: &GroupMetadata) {
         assert!(group.generation > 0);
-        let data = assignment.user_data.clone().expect("what the leader sent");
+        let data = assignment.user_data.clone().expect("the leader sends user data");
         self.log.lock().push(format!("assignor {}", String::from_utf8_lossy(&data)));
     }
 }
@@ -98,7 +106,10 @@ async fn settle(consumers: &mut [(Consumer, &[i32])]) {
     let deadline = Instant::now() + Duration::from_mins(1);
     let mut settled = 0;
     while settled < consumers.len() {
-        assert!(Instant::now() < deadline, "not assigned as wished");
+        assert!(
+            Instant::now() < deadline,
+            "the assignment does not match the requested partitions"
+        );
         settled = 0;
         for (consumer, wished) in &mut *consumers {
             consumer.poll(Duration::from_millis(20)).await.expect("a member");
@@ -120,7 +131,9 @@ fn user_data_travels_to_the_leader_and_back() {
                 requested_partitions: Arc::new(Mutex::new(requested_partitions)),
                 log: Arc::clone(&log),
             };
-            let mut consumer = over(&simulated).assigned_by(Arc::new(assignor)).expect("classic");
+            let mut consumer = over(&simulated)
+                .assigned_by(Arc::new(assignor))
+                .expect("the classic protocol allows assignors");
             consumer.subscribe_with_listener([TOPIC], Listener(log)).await.expect("a topic");
             consumers.push((consumer, partitions));
         }
@@ -139,7 +152,9 @@ fn assignors_know_the_new_membership_before_partitions_are_revoked() {
             requested_partitions: Arc::clone(&requested_partitions),
             log: Arc::clone(&log),
         };
-        let mut consumer = over(&simulated).assigned_by(Arc::new(assignor)).expect("classic");
+        let mut consumer = over(&simulated)
+            .assigned_by(Arc::new(assignor))
+            .expect("the classic protocol allows assignors");
         consumer
             .subscribe_with_listener([TOPIC], Listener(Arc::clone(&log)))
             .await
@@ -165,9 +180,9 @@ fn group_with_another_assignor_refuses_the_consumer() {
         settle(&mut ranged).await;
         let mut own = over(&simulated)
             .assigned_by(Arc::new(RequestedPartitionsAssignor::default()))
-            .expect("classic");
+            .expect("the classic protocol allows assignors");
         own.subscribe([TOPIC]).await.expect("a topic");
-        let error = own.poll(Duration::from_secs(5)).await.expect_err("refused");
+        let error = own.poll(Duration::from_secs(5)).await.expect_err("should be rejected");
         assert_eq!(error.code(), Some(ErrorCode::InconsistentGroupProtocol));
         settle(&mut ranged).await;
     });

@@ -65,9 +65,9 @@ impl Partition {
     pub fn append_records(&mut self, count: usize) {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         for _ in 0..count.max(1) {
-            builder.append(1, None, Some(b"v"), &[]).expect("small");
+            builder.append(1, None, Some(b"v"), &[]).expect("within the size limit");
         }
-        let bytes = builder.build().expect("small");
+        let bytes = builder.build().expect("within the size limit");
         let _ = self.append(&BatchView::first(&bytes).expect("a batch"));
     }
 
@@ -158,11 +158,13 @@ impl Partition {
             return Ok(offset);
         }
         let base_offset = self.next_offset();
-        let records = batch.records(1 << 20).expect("the client's own batch");
+        let records = batch.records(1 << 20).expect("the client sends valid batches");
         let value = |record: &[u8]| String::from_utf8_lossy(record).into_owned();
         let values = records
             .views()
-            .map(|record| value(record.expect("the client's own record").value.unwrap_or_default()))
+            .map(|record| {
+                value(record.expect("the client sends valid records").value.unwrap_or_default())
+            })
             .collect();
         let mut bytes = batch.bytes().to_vec();
         let mut placed = BatchMut::first(&mut bytes).expect("a batch");

@@ -54,7 +54,7 @@ fn records_wait_for_a_broker_that_restarts_with_few_retries() {
         for config in configs_with_fewest_retries() {
             let simulated = simulated(1, 1);
             let producer = producer(&simulated, &config);
-            deliver(&producer, "before").await.expect("written");
+            deliver(&producer, "before").await.expect("the write succeeds");
             restart(&simulated, 1, false);
             let back = async {
                 pass(Duration::from_secs(40)).await;
@@ -109,11 +109,13 @@ fn records_without_a_key_stay_in_the_rack_of_their_producer() {
         config.client.rack = "rack-2".to_owned();
         let near = producer(&simulated, &config);
         for _ in 0..20 {
-            let partition = deliver(&near, "near").await.expect("written");
+            let partition = deliver(&near, "near").await.expect("the write succeeds");
             assert_eq!(partition % 3, 1, "partition {partition} is led from another rack");
         }
         config.client.rack = "elsewhere".to_owned();
-        deliver(&producer(&simulated, &config), "far").await.expect("any rack, where none is near");
+        deliver(&producer(&simulated, &config), "far")
+            .await
+            .expect("the producer falls back to any rack");
     });
 }
 
@@ -127,16 +129,23 @@ fn records_without_a_key_avoid_a_broker_that_takes_no_requests() {
             ..ProducerConfig::new("n1:9092")
         };
         let producer = producer(&simulated, &config);
-        deliver(&producer, "before").await.expect("written");
+        deliver(&producer, "before").await.expect("the write succeeds");
         restart(&simulated, 2, false);
         let mut waiting = Vec::new();
         for _ in 0..50 {
-            waiting.push(producer.send(ProducerRecord::new(TOPIC, "x")).await.expect("room"));
+            waiting.push(
+                producer.send(ProducerRecord::new(TOPIC, "x")).await.expect("there is capacity"),
+            );
             pass(Duration::from_millis(100)).await;
         }
         for _ in 0..50 {
             let delivered = timeout(Duration::from_secs(1), deliver(&producer, "x")).await;
-            assert_eq!(delivered.expect("not to the broker that is down").expect("written"), 0);
+            assert_eq!(
+                delivered
+                    .expect("the record avoids the unavailable broker")
+                    .expect("the write succeeds"),
+                0
+            );
         }
     });
 }
@@ -161,14 +170,14 @@ fn new_topic_is_found_once_a_broker_knows_it() {
         simulated.state.lock().unaware = [1, 2, 3].into();
         let cluster = connect(&simulated, &ClientConfig::new("n1:9092"));
         let timeout = Duration::from_secs(5);
-        let found = cluster.metadata_once_known(&[TOPIC], timeout).await.expect("an answer");
+        let found = cluster.metadata_once_known(&[TOPIC], timeout).await.expect("a response");
         assert!(found.topic(TOPIC).is_none());
         let hear = async {
             pass(Duration::from_secs(3)).await;
             simulated.state.lock().unaware.clear();
         };
         let (found, ()) = tokio::join!(cluster.metadata_once_known(&[TOPIC], timeout), hear);
-        assert_eq!(found.expect("an answer").partitions_of(TOPIC).len(), 1);
+        assert_eq!(found.expect("a response").partitions_of(TOPIC).len(), 1);
     });
 }
 
@@ -202,7 +211,7 @@ fn brokers_that_never_respond_lead_to_a_new_bootstrap() {
         simulated.state.lock().faults.hang = 1000;
         let begun = Instant::now();
         while !cluster.metadata().nodes.is_empty() {
-            cluster.refresh_once(Topics::None).await.expect_err("silence");
+            cluster.refresh_once(Topics::None).await.expect_err("the brokers do not respond");
             assert!(begun.elapsed() < Duration::from_mins(10));
         }
         assert!(begun.elapsed() >= rebootstrap_trigger);

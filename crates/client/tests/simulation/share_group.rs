@@ -134,7 +134,7 @@ fn fetch_now(
         let session = Session { epoch: 0, crashes, partitions: BTreeSet::new() };
         state.share_group.sessions.insert((node, member.to_owned()), session);
     }
-    let session = advance(simulated, state, (node, member), request.share_session_epoch)?;
+    let session = advance(simulated, state, node, member, request.share_session_epoch)?;
     session.partitions.extend(named.clone().map(|partition| partition.partition_index));
     for index in request.forgotten_topics_data.iter().flat_map(|topic| &topic.partitions) {
         session.partitions.remove(index);
@@ -149,7 +149,7 @@ fn fetch_now(
             .collect();
         if !given.is_empty() {
             data.acknowledge_error_code =
-                apply_acknowledgements(state, (node, member), index, &given, false).code();
+                apply_acknowledgements(state, node, member, index, &given, false).code();
         }
         if state.partitions[index as usize].leader == Some(node) {
             acquire(state, member, &mut data, &mut left, request.share_acquire_mode == 1)
@@ -172,7 +172,7 @@ pub fn acknowledge(
     if epoch == 0 {
         state.findings.push("ShareAcknowledge without a session".to_owned());
     }
-    if let Err(code) = advance(simulated, state, (node, member), epoch) {
+    if let Err(code) = advance(simulated, state, node, member, epoch) {
         return ShareAcknowledgeResponse { error_code: code.code(), ..Default::default() };
     }
     let partitions = request.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| {
@@ -182,7 +182,8 @@ pub fn acknowledge(
         let partition_index = partition.partition_index;
         let code = apply_acknowledgements(
             state,
-            (node, member),
+            node,
+            member,
             partition_index,
             &given,
             request.is_renew_ack,
@@ -209,7 +210,8 @@ pub fn acknowledge(
 fn advance<'a>(
     simulated: &SimulatedCluster,
     state: &'a mut State,
-    (node, member): (i32, &str),
+    node: i32,
+    member: &str,
     epoch: i32,
 ) -> Result<&'a mut Session, ErrorCode> {
     let crashes = *state.nodes[&node].crashes.borrow();
@@ -228,7 +230,8 @@ fn advance<'a>(
 /// Applies a partition's acknowledgements atomically.
 fn apply_acknowledgements(
     state: &mut State,
-    (node, member): (i32, &str),
+    node: i32,
+    member: &str,
     index: i32,
     given: &[(i64, i64, i8)],
     may_renew: bool,
@@ -248,7 +251,7 @@ fn apply_acknowledgements(
     }
     let group = &mut state.share_group;
     for (place, code) in each {
-        let lock = group.locks.remove(&place).expect("it has a holder");
+        let lock = group.locks.remove(&place).expect("the record is locked");
         match code {
             RELEASE => {}
             RENEW => {
@@ -323,7 +326,7 @@ fn markers(batch: &AppendedBatch) -> Bytes {
     for _ in &batch.values {
         builder
             .append(1, Some(&marker.control_type().key()), Some(&marker.value()), &[])
-            .expect("small");
+            .expect("within the size limit");
     }
-    builder.build().expect("small").freeze()
+    builder.build().expect("within the size limit").freeze()
 }

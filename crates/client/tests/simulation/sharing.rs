@@ -183,7 +183,8 @@ impl Worker {
     }
 
     fn is_done(&self) -> bool {
-        let (state, now) = (self.simulated.state.lock(), Instant::now());
+        let state = self.simulated.state.lock();
+        let now = Instant::now();
         let offsets: i64 = state.partitions.iter().map(|partition| partition.next_offset()).sum();
         let is_finished = state.share_group.finished.len() as i64 == offsets;
         now > self.faults_end && is_finished || now > self.faults_end + RECOVERY

@@ -59,7 +59,7 @@ pub fn config() -> ConfigDef {
         key(
             "replace.null.with.default",
             ConfigType::Boolean,
-            "Write the default of a field in place of null.",
+            "Whether to replace null with the field's default.",
         )
         .or("true")
         .importance(Importance::Low)

@@ -166,7 +166,7 @@ fn converter_type() -> ConfigKey {
     ConfigKey::new(
         "converter.type",
         ConfigType::String,
-        "Part of the record: key, value or header.",
+        "Which part of the record to convert: key, value or header.",
     )
     .importance(Importance::Low)
     .check(|name, value| checks::one_of(name, value, &["key", "value", "header"]))

@@ -12,9 +12,13 @@ use crate::error::ConnectError;
 const ENCODING: &str = "converter.encoding";
 
 pub fn config() -> ConfigDef {
-    let encoding = ConfigKey::new(ENCODING, ConfigType::String, "Encoding of the text: UTF-8.")
-        .or("UTF-8")
-        .importance(Importance::High);
+    let encoding = ConfigKey::new(
+        ENCODING,
+        ConfigType::String,
+        "Character encoding. Only UTF-8 is supported.",
+    )
+    .or("UTF-8")
+    .importance(Importance::High);
     let encoding = ConfigKey { width: Width::Medium, display_name: "Encoding".into(), ..encoding };
     ConfigDef::new([converter_type(), encoding])
 }

@@ -143,7 +143,7 @@ mod tests {
         let outer = Around::fields_of(&outermost, None);
         let around = Around::fields_of(&node, Some(&outer));
         let next = &node.fields[1].schema;
-        let (found, above) = Around::resolve(next, Some(&around)).expect("there");
+        let (found, above) = Around::resolve(next, Some(&around)).expect("the value is present");
         assert!(Arc::ptr_eq(found, &node) && above.is_some_and(|above| above.outer.is_none()));
         assert!(next.takes(&node) && !node.fields[0].schema.takes(&node));
         assert!(Around::resolve(next, Some(&outer)).is_none());
@@ -159,7 +159,8 @@ mod tests {
         assert_eq!(next.fields, node.fields);
         // A list extracted from the struct keeps its full element schema too.
         let list = Arc::new(Schema::array(Arc::clone(&node.fields[1].schema)));
-        let element = alone(&list, Some(&around)).element.clone().expect("an array's");
+        let element =
+            alone(&list, Some(&around)).element.clone().expect("an array has an element schema");
         assert_eq!(element.fields, node.fields);
         let id = &node.fields[0].schema;
         assert!(Arc::ptr_eq(&alone(id, Some(&around)), id));

@@ -18,7 +18,7 @@ fn syntax() -> ConfigKey {
     ConfigKey::new(
         SYNTAX,
         ConfigType::String,
-        "V1: names of fields. V2: paths such as a.b to nested fields.",
+        "Field syntax: V1 for top-level names, or V2 for nested paths such as a.b.",
     )
     .or("V1")
     .importance(Importance::High)
@@ -76,7 +76,7 @@ impl FieldPath {
     }
 
     fn value_in_struct(&self, record: &Struct, replace_null: bool) -> Value {
-        let (last, before) = self.steps.split_last().expect("a path has a step");
+        let (last, before) = self.steps.split_last().expect("a path has at least one segment");
         let inner = before.iter().try_fold(record, |record, name| match record.get(name) {
             Some(Value::Struct(inner)) => Some(inner),
             _ => None,

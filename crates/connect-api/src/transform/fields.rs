@@ -21,8 +21,8 @@ pub fn insert_config() -> ConfigDef {
         field("partition.field", "Field for the partition."),
         field("offset.field", "Field for the offset (sink connectors only)."),
         field("timestamp.field", "Field for the record's timestamp."),
-        field("static.field", "Field for the text in static.value."),
-        field("static.value", "Text for the field in static.field."),
+        field("static.field", "Name of the field that receives static.value."),
+        field("static.value", "Constant string to insert into static.field."),
         replace_null(),
     ])
 }
@@ -159,7 +159,7 @@ pub fn hoist_config() -> ConfigDef {
     ConfigDef::new([ConfigKey::new(
         "field",
         ConfigType::String,
-        "Name of the only field of the new value.",
+        "Name of the field that wraps the original value.",
     )])
 }
 

@@ -193,7 +193,7 @@ mod tests {
         fn check_owners(&self) {
             let all: Vec<&Unit> = self.owned.values().flatten().collect();
             let different: BTreeSet<&&Unit> = all.iter().collect();
-            assert_eq!(all.len(), different.len(), "two members run the same: {:?}", self.owned);
+            assert_eq!(all.len(), different.len(), "a unit has two owners: {:?}", self.owned);
         }
 
         fn check_complete(&self) {

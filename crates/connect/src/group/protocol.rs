@@ -207,7 +207,7 @@ mod tests {
             assert_eq!(MemberAssignment::decode(bytes.slice(..len)), None);
         }
         let told = MemberAssignment { config_topic: "configs".to_owned(), ..assignment.clone() };
-        assert!(told.encode(2).starts_with(&bytes), "Apache's workers read the same");
+        assert!(told.encode(2).starts_with(&bytes), "Apache Kafka workers can read the message");
         assert_eq!(MemberAssignment::decode(told.encode(2)), Some(told));
         assert_eq!(MemberAssignment::decode(bytes), Some(assignment));
     }

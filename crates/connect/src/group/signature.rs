@@ -36,7 +36,7 @@ pub fn new_key(now_ms: i64) -> Result<SessionKey, getrandom::Error> {
 
 fn mac(key: &SessionKey, body: &[u8]) -> Hmac<Sha256> {
     let mut mac =
-        Hmac::<Sha256>::new_from_slice(&key.key).expect("this algorithm takes keys of any length");
+        Hmac::<Sha256>::new_from_slice(&key.key).expect("HMAC accepts keys of any length");
     mac.update(body);
     mac
 }

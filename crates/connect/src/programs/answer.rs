@@ -87,8 +87,9 @@ mod tests {
     fn answer(script: &str) -> Result<String, ConnectError> {
         let folder = tempfile::tempdir().expect("a directory");
         let program = folder.path().join("program");
-        std::fs::write(&program, format!("#!/bin/sh\n{script}\n")).expect("written");
-        std::fs::set_permissions(&program, Permissions::from_mode(0o755)).expect("changed");
+        std::fs::write(&program, format!("#!/bin/sh\n{script}\n")).expect("the write succeeds");
+        std::fs::set_permissions(&program, Permissions::from_mode(0o755))
+            .expect("the permissions can be set");
         answer_within(Duration::from_secs(1), &program, "tasks", &"x".repeat(1 << 20))
     }
 
@@ -96,12 +97,16 @@ mod tests {
     fn hung_programs_are_reported_and_killed() {
         let begun = Instant::now();
         for script in ["sleep 60", "cat > /dev/null; sleep 60 & wait"] {
-            let error = answer(script).expect_err("it hangs");
+            let error = answer(script).expect_err("the program hangs");
             let is_told = error.is_retriable() && error.message.contains("hint: run `");
             assert!(is_told && error.message.contains("did not respond to `tasks`"), "{error}");
         }
-        assert!(begun.elapsed() < Duration::from_secs(30), "it waited for their end");
-        assert_eq!(answer("echo; echo '{}'").as_deref(), Ok("{}"), "it need not read");
+        assert!(begun.elapsed() < Duration::from_secs(30), "hung programs should be killed");
+        assert_eq!(
+            answer("echo; echo '{}'").as_deref(),
+            Ok("{}"),
+            "a program may ignore its input"
+        );
         assert_eq!(answer("exit 1").as_deref(), Ok(""));
     }
 }

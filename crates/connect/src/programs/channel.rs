@@ -271,9 +271,9 @@ mod tests {
         let folder = tempfile::TempDir::new().expect("a temporary directory");
         let program = folder.path().join("program");
         let script = "#!/bin/sh\necho 'no more' >&2\nexec <&- >&-\nsleep 0.2\nexit 3\n";
-        std::fs::write(&program, script).expect("written");
+        std::fs::write(&program, script).expect("the write succeeds");
         let executable = std::fs::Permissions::from_mode(0o755);
-        std::fs::set_permissions(&program, executable).expect("changed");
+        std::fs::set_permissions(&program, executable).expect("the permissions can be set");
         let mut channel = Channel::open(&program, "test").expect("started");
         let error = loop {
             let asked = channel.ask(&Request::Poll);

@@ -119,7 +119,7 @@ mod tests {
             let program = Program::new(PathBuf::new(), description, lists_all_keys, calls);
             unread::check(&ProgramSource(program), &config)
         };
-        assert_eq!(check(""), Ok(vec!["query".to_owned()]), "it is named in the log");
+        assert_eq!(check(""), Ok(vec!["query".to_owned()]), "the unknown setting is reported");
         assert!(check(r#","lists_all_keys":true"#).is_err());
     }
 
@@ -128,9 +128,11 @@ mod tests {
         let folder = tempfile::tempdir().expect("a directory");
         let write = |name: &str, mode: u32| {
             let path = folder.path().join(name);
-            std::fs::create_dir_all(path.parent().expect("a folder")).expect("created");
-            std::fs::write(&path, "#!/bin/sh\n").expect("written");
-            std::fs::set_permissions(&path, Permissions::from_mode(mode)).expect("changed");
+            std::fs::create_dir_all(path.parent().expect("a temporary directory"))
+                .expect("created");
+            std::fs::write(&path, "#!/bin/sh\n").expect("the write succeeds");
+            std::fs::set_permissions(&path, Permissions::from_mode(mode))
+                .expect("the permissions can be set");
         };
         write("ottla-connector-a", 0o755);
         write("own/ottla-connector-b", 0o755);

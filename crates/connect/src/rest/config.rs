@@ -252,7 +252,7 @@ mod tests {
         let url = format!("{}://{}/connectors", server.protocol, server.address);
         let request = Request::get(url).body(Bytes::new()).expect("valid");
         let answer = config.client.exchange(request, Duration::from_secs(10)).await;
-        assert_eq!(answer.expect("an answer").status(), 200);
+        assert_eq!(answer.expect("a response").status(), 200);
     }
 
     #[test]

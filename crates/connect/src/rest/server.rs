@@ -130,7 +130,7 @@ fn serve(listener: HttpListener, http: &HttpConfig, part: Part, handler: Handler
         let gate = gate.clone();
         let http = Arc::clone(&http);
         let handler = Arc::clone(&handler);
-        let respond = move |request| respond(request, (part, protocol), http, handler);
+        let respond = move |request| respond(request, part, protocol, http, handler);
         async move { gate.pass(request, refused, respond).await }
     };
     HttpServer::start(listener, move || Router::new().fallback(answer))
@@ -150,7 +150,8 @@ fn refused(foreign: Foreign<'_>) -> Response {
 
 async fn respond(
     request: axum::extract::Request,
-    (part, protocol): (Part, &'static str),
+    part: Part,
+    protocol: &'static str,
     http: Arc<HttpConfig>,
     handler: Handler,
 ) -> Response {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use ottla_client::ConsumerRecord;
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::{BoxFuture, ConnectError, SourceRecord};
+use ottla_time::ExponentialBackoff;
 use tokio::time::{Instant, sleep};
 
 use crate::store::TaskId;
@@ -187,24 +188,24 @@ impl ErrorPolicy {
 struct RetryBudget<'a> {
     policy: &'a ErrorPolicy,
     begun: Instant,
-    delay: Duration,
+    backoff: ExponentialBackoff,
 }
 
 impl<'a> RetryBudget<'a> {
     fn new(policy: &'a ErrorPolicy) -> Self {
-        Self { policy, begun: Instant::now(), delay: DELAY_MIN }
+        let backoff = ExponentialBackoff::new(DELAY_MIN, policy.retry_delay_max);
+        Self { policy, begun: Instant::now(), backoff }
     }
 
     /// Sleeps before the next attempt. Returns `false` if there should be no further attempt.
     async fn waits(&mut self, error: &ConnectError) -> bool {
-        let pause = self.delay.min(self.policy.retry_delay_max);
+        let pause = self.backoff.next_delay();
         let timeout = self.policy.retry_timeout;
         let is_over = timeout.is_some_and(|timeout| self.begun.elapsed() + pause > timeout);
         if !error.is_retriable() || is_over {
             return false;
         }
         sleep(pause).await;
-        self.delay *= 2;
         true
     }
 }

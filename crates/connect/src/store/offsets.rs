@@ -228,9 +228,10 @@ mod tests {
 
     #[tokio::test]
     async fn the_file_has_every_offset_that_is_known() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let path = folder.path().join("offsets");
-        let offsets = Arc::new(Offsets::in_file(path.clone()).expect("no file"));
+        let offsets =
+            Arc::new(Offsets::in_file(path.clone()).expect("a missing file is an empty store"));
         let names = ["a", "b", "c"];
         let last = 30;
         let mut commits = tokio::task::JoinSet::new();
@@ -239,7 +240,7 @@ mod tests {
             commits.spawn(async move {
                 for number in 1..=last {
                     let pairs = vec![(Json::from("partition"), Json::from(number))];
-                    offsets.commit(name, pairs).await.expect("written");
+                    offsets.commit(name, pairs).await.expect("the write succeeds");
                 }
             });
         }
@@ -247,7 +248,7 @@ mod tests {
             |offsets: &Offsets, name| offsets.known().get(name, &"partition".into())?.as_i64();
         loop {
             let shown = names.map(|name| number(&offsets, name));
-            let restarted = Offsets::in_file(path.clone()).expect("a whole file");
+            let restarted = Offsets::in_file(path.clone()).expect("the file is intact");
             for (name, shown) in names.into_iter().zip(shown) {
                 assert!(number(&restarted, name) >= shown, "{name} has lost {shown:?}");
             }

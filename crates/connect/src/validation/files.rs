@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn variables_do_not_name_files_on_workers_that_others_reach() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let shared = folder.path().display().to_string();
         let plugin = ConnectorPlugin::Sink(Arc::new(FileSink));
         // A connector that writes to the shared directory could change the variable's value.
@@ -216,7 +216,8 @@ mod tests {
         let resolved = with_file(&format!("{shared}/out.txt"));
         let worker_at = |listeners: &str| worker(listeners, &shared);
         let everywhere = worker_at("http://:8083");
-        let refusal = withheld(&everywhere, &plugin, &written, &resolved).expect("refused");
+        let refusal =
+            withheld(&everywhere, &plugin, &written, &resolved).expect("should be rejected");
         assert!(!refusal.reason.contains("out.txt"), "{}", refusal.reason);
         assert!(withheld(&everywhere, &plugin, &resolved, &resolved).is_none());
         assert!(withheld(&worker_at(""), &plugin, &written, &resolved).is_none());
@@ -224,7 +225,7 @@ mod tests {
             is_withheld_from_task(&everywhere, &plugin, connector, &written, &resolved)
         };
         assert!(is_withheld(&resolved));
-        assert!(!is_withheld(&written), "its connector is older than the rule");
+        assert!(!is_withheld(&written), "the connector predates the restriction");
     }
 
     #[test]
@@ -248,10 +249,10 @@ mod tests {
 
     #[test]
     fn remotely_reachable_workers_allow_only_listed_files() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let shared = folder.path().join("shared");
         let file = folder.path().join("secret");
-        std::fs::create_dir(&shared).expect("made");
+        std::fs::create_dir(&shared).expect("the directory can be created");
         let inside = shared.join("out.txt");
         let is_withheld = |listeners: &str, paths: &str, file: &Path| {
             let config = with_file(&file.display().to_string());
@@ -271,15 +272,15 @@ mod tests {
 
     #[test]
     fn links_and_steps_up_are_resolved() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let root = std::fs::canonicalize(folder.path()).expect("it exists");
         let inside = root.join("in");
         let outside = root.join("out");
         for folder in [&inside, &outside] {
-            std::fs::create_dir(folder).expect("made");
+            std::fs::create_dir(folder).expect("the directory can be created");
         }
-        symlink(&outside, inside.join("link")).expect("linked");
-        symlink(root.join("nothing"), inside.join("dangling")).expect("linked");
+        symlink(&outside, inside.join("link")).expect("the link can be created");
+        symlink(root.join("nothing"), inside.join("dangling")).expect("the link can be created");
         for (path, expected) in [
             ("a.txt", Some(inside.join("a.txt"))),
             ("new/a.txt", Some(inside.join("new/a.txt"))),

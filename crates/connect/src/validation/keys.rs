@@ -259,7 +259,7 @@ pub fn of_source(worker: Option<&Properties>) -> Vec<ConfigKey> {
             "transaction.boundary.interval.ms",
             ConfigType::Long,
             Importance::Low,
-            "Time between two commits with transaction.boundary=interval.",
+            "Interval between commits if transaction.boundary=interval.",
         )
         .or_null()
         .shown(ONCE, 4, Short, "Transaction boundary interval"),

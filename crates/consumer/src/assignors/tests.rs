@@ -94,7 +94,9 @@ fn different_subscriptions_are_balanced() {
         let sizes: Vec<usize> = found.values().map(Vec::len).collect();
         assert_eq!(sizes.iter().sum::<usize>(), 9);
         assert!(
-            sizes.iter().max().expect("three") - sizes.iter().min().expect("three") <= 1,
+            sizes.iter().max().expect("the group has members")
+                - sizes.iter().min().expect("the group has members")
+                <= 1,
             "{found:?}"
         );
     }

@@ -17,9 +17,9 @@ pub(crate) fn batch(base_offset: i64, count: u8, producer_id: i64) -> Vec<u8> {
         ..BatchOptions::default()
     });
     for index in 0..count {
-        builder.append(1, None, Some(&[index]), &[]).expect("small");
+        builder.append(1, None, Some(&[index]), &[]).expect("within the size limit");
     }
-    builder.build().expect("small").to_vec()
+    builder.build().expect("within the size limit").to_vec()
 }
 
 pub(crate) fn marker(offset: i64, producer_id: i64, committed: bool) -> Vec<u8> {
@@ -33,8 +33,8 @@ pub(crate) fn marker(offset: i64, producer_id: i64, committed: bool) -> Vec<u8> 
         ..BatchOptions::default()
     });
     let key = marker.control_type().key();
-    builder.append(1, Some(&key), Some(&marker.value()), &[]).expect("small");
-    builder.build().expect("small").to_vec()
+    builder.append(1, Some(&key), Some(&marker.value()), &[]).expect("within the size limit");
+    builder.build().expect("within the size limit").to_vec()
 }
 
 /// Builds a compressed batch at offset 0 with values of the given sizes.

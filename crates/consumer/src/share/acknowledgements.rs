@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 
 use ottla_client_core::TopicPartition;
-use ottla_wire::Uuid;
+use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::record::AcknowledgeType;
 use super::waiting::{Lock, Records};
-
-/// A topic ID and a partition index.
-pub(super) type PartitionId = (Uuid, i32);
 
 /// The partition, broker and share session in which records were acquired. They can be acknowledged
 /// only there.
@@ -23,8 +20,8 @@ pub(super) struct Origin {
 }
 
 impl Origin {
-    pub(super) fn id(&self) -> PartitionId {
-        (self.topic_id, self.partition.partition)
+    pub(super) fn id(&self) -> TopicIdPartition {
+        TopicIdPartition::new(self.topic_id, self.partition.partition)
     }
 }
 
@@ -106,7 +103,7 @@ impl Acknowledgements {
 /// The acknowledgements of one request, keyed by partition and first offset. Brokers require them
 /// to be sorted and non-overlapping.
 #[derive(Debug, Default)]
-pub(super) struct Merged(pub(super) BTreeMap<PartitionId, BTreeMap<i64, Decision>>);
+pub(super) struct Merged(pub(super) BTreeMap<TopicIdPartition, BTreeMap<i64, Decision>>);
 
 impl Merged {
     /// Adds all of the decisions, or returns false and adds none if any offset is already covered.

@@ -212,7 +212,7 @@ mod tests {
             (&[("max.poll.records", "0")], "Value must be at least 1"),
         ];
         for (entries, expected) in cases {
-            let refusal = read(entries).expect_err("refused");
+            let refusal = read(entries).expect_err("should be rejected");
             assert!(refusal.ends_with(expected), "{refusal}");
         }
     }

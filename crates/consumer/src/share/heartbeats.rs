@@ -11,12 +11,11 @@ use std::time::Duration;
 use ottla_client_core::cluster::Backoff;
 use ottla_client_core::{ApiError, Error, Target};
 use ottla_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
-use ottla_wire::{ErrorCode, Message};
+use ottla_wire::{ErrorCode, Message, TopicIdPartition};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::acknowledgements::PartitionId;
 use super::shared::Shared;
 
 const JOINING: i32 = 0;
@@ -40,7 +39,7 @@ pub(super) struct Membership {
 
 pub(super) struct MemberState {
     pub(super) topics: BTreeSet<String>,
-    pub(super) assignment: BTreeSet<PartitionId>,
+    pub(super) assignment: BTreeSet<TopicIdPartition>,
     polled_at: Instant,
     /// `max.poll.interval.ms` has passed without a poll.
     has_left: bool,
@@ -118,7 +117,10 @@ impl Heartbeats {
         self.failures = 0;
         if let Some(assignment) = response.assignment {
             let partitions = assignment.topic_partitions.iter().flat_map(|topic| {
-                topic.partitions.iter().map(|partition| (topic.topic_id, *partition))
+                topic
+                    .partitions
+                    .iter()
+                    .map(|partition| TopicIdPartition::new(topic.topic_id, *partition))
             });
             self.membership.state.lock().assignment = partitions.collect();
             self.shared.changed.notify_one();

@@ -36,8 +36,8 @@ impl Leaders {
         let mut is_complete = names.len() == member.topics.len();
         let mut leaders: BTreeMap<i32, Partitions> = BTreeMap::new();
         for id in &member.assignment {
-            let led = names.get(&id.0).and_then(|name| {
-                let partition = TopicPartition::new(Arc::clone(name), id.1);
+            let led = names.get(&id.topic_id).and_then(|name| {
+                let partition = TopicPartition::new(Arc::clone(name), id.partition);
                 Some((image.leader(&partition).ok()?.id, partition))
             });
             match led {

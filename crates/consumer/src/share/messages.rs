@@ -12,9 +12,9 @@ use ottla_wire::messages::share_fetch_request::{self, FetchPartition, FetchTopic
 use ottla_wire::messages::{
     ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse,
 };
-use ottla_wire::{Message, Uuid};
+use ottla_wire::{Message, TopicIdPartition, Uuid};
 
-use super::acknowledgements::{Decision, PartitionId};
+use super::acknowledgements::Decision;
 use super::acquired::Decoder;
 use super::config::{AcquireMode, ShareConsumerConfig};
 use super::record::AcknowledgeType;
@@ -37,9 +37,10 @@ pub(super) fn fetch_request(
         ..Default::default()
     };
     let acknowledged = &request.acknowledged.0;
-    let named: BTreeSet<&PartitionId> = fetch.added.iter().chain(acknowledged.keys()).collect();
+    let named: BTreeSet<&TopicIdPartition> =
+        fetch.added.iter().chain(acknowledged.keys()).collect();
     let topics = by_topic_id(named, |id| FetchPartition {
-        partition_index: id.1,
+        partition_index: id.partition,
         acknowledgement_batches: (acknowledged.get(id).into_iter())
             .flat_map(|decisions| decisions.values().map(batch))
             .collect(),
@@ -61,7 +62,7 @@ pub(super) fn fetch_request(
         batch_size: records_max,
         share_acquire_mode: i8::from(is_limited),
         topics: topics.into_iter().map(topic).collect(),
-        forgotten_topics_data: (by_topic_id(&fetch.forgotten, |id| id.1).into_iter())
+        forgotten_topics_data: (by_topic_id(&fetch.forgotten, |id| id.partition).into_iter())
             .map(forgotten)
             .collect(),
         ..ShareFetchRequest::default()
@@ -83,7 +84,7 @@ pub(super) fn acknowledge_request(
     };
     let acknowledged = &request.acknowledged.0;
     let topics = by_topic_id(acknowledged.keys(), |id| AcknowledgePartition {
-        partition_index: id.1,
+        partition_index: id.partition,
         acknowledgement_batches: acknowledged[id].values().map(batch).collect(),
         ..AcknowledgePartition::default()
     });
@@ -112,7 +113,7 @@ pub(super) fn fetch_response(
     let mut response = Response { lock_timeout, ..Response::default() };
     for topic in message.responses {
         for data in topic.partitions {
-            let id = (topic.topic_id, data.partition_index);
+            let id = TopicIdPartition::new(topic.topic_id, data.partition_index);
             let Some(partition) = fetch.partitions.get(&id) else { continue };
             let result =
                 ApiError::check(data.acknowledge_error_code, data.acknowledge_error_message);
@@ -140,7 +141,8 @@ pub(super) fn acknowledge_response(message: ShareAcknowledgeResponse) -> Result<
     for topic in message.responses {
         for data in topic.partitions {
             let result = ApiError::check(data.error_code, data.error_message);
-            response.acknowledged.insert((topic.topic_id, data.partition_index), result);
+            let id = TopicIdPartition::new(topic.topic_id, data.partition_index);
+            response.acknowledged.insert(id, result);
         }
     }
     Ok(response)
@@ -157,12 +159,12 @@ fn code(decision: &Decision) -> i8 {
 }
 
 fn by_topic_id<'a, T>(
-    ids: impl IntoIterator<Item = &'a PartitionId>,
-    entry: impl Fn(&PartitionId) -> T,
+    ids: impl IntoIterator<Item = &'a TopicIdPartition>,
+    entry: impl Fn(&TopicIdPartition) -> T,
 ) -> BTreeMap<Uuid, Vec<T>> {
     let mut topics: BTreeMap<Uuid, Vec<T>> = BTreeMap::new();
     for id in ids {
-        topics.entry(id.0).or_default().push(entry(id));
+        topics.entry(id.topic_id).or_default().push(entry(id));
     }
     topics
 }

@@ -15,10 +15,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use ottla_client_core::{ApiError, Error, TopicPartition};
-use ottla_wire::ErrorCode;
+use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
 
-use super::acknowledgements::{Acknowledgements, Cause, Merged, Origin, PartitionId};
+use super::acknowledgements::{Acknowledgements, Cause, Merged, Origin};
 use super::acquired::{Decoded, Decoder};
 use super::config::{AcquireMode, ShareConsumerConfig};
 use super::record::{AcknowledgeType, ShareRecord};
@@ -31,7 +31,7 @@ const FIRST_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
 
 /// Partitions with their names.
-pub(super) type Partitions = BTreeMap<PartitionId, TopicPartition>;
+pub(super) type Partitions = BTreeMap<TopicIdPartition, TopicPartition>;
 
 /// A ShareFetch request, or a ShareAcknowledge request if `fetch` is `None`.
 #[derive(Debug)]
@@ -47,8 +47,8 @@ pub(super) struct Request {
 pub(super) struct Fetch {
     /// All partitions of the session.
     pub(super) partitions: Partitions,
-    pub(super) added: Vec<PartitionId>,
-    pub(super) forgotten: Vec<PartitionId>,
+    pub(super) added: Vec<TopicIdPartition>,
+    pub(super) forgotten: Vec<TopicIdPartition>,
     pub(super) wait_max: Duration,
 }
 
@@ -56,8 +56,8 @@ pub(super) struct Fetch {
 #[derive(Debug, Default)]
 pub(super) struct Response {
     pub(super) lock_timeout: Option<Duration>,
-    pub(super) acknowledged: BTreeMap<PartitionId, Result<(), ApiError>>,
-    pub(super) fetched: Vec<(PartitionId, TopicPartition, Result<Decoder, ApiError>)>,
+    pub(super) acknowledged: BTreeMap<TopicIdPartition, Result<(), ApiError>>,
+    pub(super) fetched: Vec<(TopicIdPartition, TopicPartition, Result<Decoder, ApiError>)>,
 }
 
 /// Acknowledgements with their result.
@@ -70,7 +70,7 @@ pub(super) struct Sessions {
     waiting: Waiting,
     completed: Vec<Completed>,
     /// Partitions that failed, and the end of their backoff.
-    failed: BTreeMap<PartitionId, Instant>,
+    failed: BTreeMap<TopicIdPartition, Instant>,
     lock_timeout: Option<Duration>,
     /// The broker of the last fetch, and the number of fetches since the last one with records.
     last_node: i32,
@@ -295,7 +295,7 @@ impl Sessions {
             match decoder {
                 Ok(decoder) if is_closing || decoder.is_finished() => {}
                 Ok(decoder) => self.waiting.push_back(Acquired {
-                    origin: Origin { partition, topic_id: id.0, node, session: number },
+                    origin: Origin { partition, topic_id: id.topic_id, node, session: number },
                     records: Records::Fetched(Box::new(decoder)),
                     lock: Lock { since: now, renewed_in: None },
                 }),

@@ -231,7 +231,7 @@ impl Queue {
         if let Some(sealed) = self.again.pop_front() {
             return Ok(sealed);
         }
-        let open = self.open.pop_front().expect("only queues with something ready are taken from");
+        let open = self.open.pop_front().expect("the queue has a ready batch");
         let numbers = identity.map(|identity| (identity, self.sequences.take(open.count())));
         open.seal(Order::new(order), numbers)
     }

@@ -29,7 +29,7 @@ fn add(accumulator: &mut Accumulator, partition: i32, now: Millis) -> Added {
     let content = Content { timestamp: 1, key: None, value: Some(&value), headers: &[] };
     let key = TopicPartition::new("t", partition);
     let added = accumulator.add(&key, &content, &mut { memory }, now);
-    added.expect("valid").expect("memory was given")
+    added.expect("valid").expect("memory was reserved")
 }
 
 fn drain(accumulator: &mut Accumulator, now: Millis, identity: Option<Identity>) -> Drained {
@@ -65,10 +65,13 @@ fn batches_are_sent_when_full_or_after_linger_ms() {
     let drained = drain(&mut accumulator, 4, None);
     assert!(drained.by_leader.is_empty());
     assert_eq!(drained.next, Some(5));
-    assert!(!add(&mut accumulator, 0, 4).wake, "room left, someone already looks");
+    assert!(
+        !add(&mut accumulator, 0, 4).wake,
+        "the batch has room and the sender was already woken"
+    );
     let third = add(&mut accumulator, 0, 4);
-    assert!(third.wake, "no room for it, so a batch was begun");
-    assert_eq!(only(drain(&mut accumulator, 4, None)).count, 2, "the first is complete");
+    assert!(third.wake, "the record did not fit, so it started a new batch");
+    assert_eq!(only(drain(&mut accumulator, 4, None)).count, 2, "the first batch is full");
     assert!(drain(&mut accumulator, 4, None).by_leader.is_empty());
     assert_eq!(only(drain(&mut accumulator, 9, None)).count, 1);
     assert!(add(&mut accumulator, 12, 10).wake);
@@ -189,12 +192,12 @@ fn no_batch_is_sent_that_would_push_one_in_flight_out_of_the_memory_of_a_broker(
         let drained = drain(accumulator, now, Some(IDENTITY));
         drained.by_leader.into_values().flatten().next()
     };
-    let late = send(&mut accumulator, 1).expect("room");
+    let late = send(&mut accumulator, 1).expect("there is capacity");
     for now in 2..6 {
-        let later = send(&mut accumulator, now).expect("room");
+        let later = send(&mut accumulator, now).expect("there is capacity");
         accumulator.settled(&later);
     }
-    assert!(send(&mut accumulator, 6).is_none(), "four are behind it");
+    assert!(send(&mut accumulator, 6).is_none(), "four batches followed the in-flight batch");
     accumulator.settled(&late);
     assert!(send(&mut accumulator, 7).is_some());
 }
@@ -211,13 +214,16 @@ fn sequences_restart_under_the_next_epoch_after_a_gap() {
     accumulator.abandoned(&lost);
     let drained = drain(&mut accumulator, 2, Some(IDENTITY));
     assert!(drained.needs_new_epoch && drained.by_leader.is_empty());
-    let next = IDENTITY.next().expect("epochs left");
-    assert!(drain(&mut accumulator, 3, Some(next)).by_leader.is_empty(), "one is in flight");
+    let next = IDENTITY.next().expect("the epoch is not exhausted");
+    assert!(drain(&mut accumulator, 3, Some(next)).by_leader.is_empty(), "a batch is in flight");
     let order = behind.order.clone();
     accumulator.returned(&order, vec![behind]);
     let behind = only(drain(&mut accumulator, 4, Some(next)));
     assert_eq!(behind.base_sequence, Some(0));
-    assert!(drain(&mut accumulator, 4, Some(next)).by_leader.is_empty(), "the first is alone");
+    assert!(
+        drain(&mut accumulator, 4, Some(next)).by_leader.is_empty(),
+        "only one batch is in flight until the first is acknowledged"
+    );
     accumulator.settled(&behind);
     let newest = only(drain(&mut accumulator, 4, Some(next)));
     assert_eq!(newest.base_sequence, Some(1));
@@ -245,7 +251,7 @@ fn possibly_written_batches_keep_their_sequence_until_settled() {
         let drained = drain(&mut accumulator, 2, Some(IDENTITY));
         assert!(!drained.needs_new_epoch);
         let behind = only(drained);
-        assert_eq!(behind.base_sequence, number, "it may be there under its number");
+        assert_eq!(behind.base_sequence, number, "a possibly written batch keeps its sequence");
         let drained = drain(&mut accumulator, 3, Some(IDENTITY));
         assert!(drained.by_leader.is_empty() && !drained.needs_new_epoch);
         assert!(accumulator.is_next(&behind));
@@ -255,7 +261,7 @@ fn possibly_written_batches_keep_their_sequence_until_settled() {
         } else {
             accumulator.abandoned(&behind);
             assert!(drain(&mut accumulator, 4, Some(identity)).needs_new_epoch);
-            identity = identity.next().expect("epochs left");
+            identity = identity.next().expect("the epoch is not exhausted");
         }
         let newest = only(drain(&mut accumulator, 5, Some(identity)));
         let expected = if behind_is_written { number.map(|first| first + 1) } else { Some(0) };
@@ -293,14 +299,14 @@ fn partitions_without_a_gap_keep_their_sequences_when_the_epoch_is_bumped() {
     accumulator.flushes = 1;
     add(&mut accumulator, 0, 0);
     let mut first = only(drain(&mut accumulator, 0, Some(IDENTITY)));
-    let next = IDENTITY.next().expect("epochs left");
+    let next = IDENTITY.next().expect("the epoch is not exhausted");
     first.may_be_written = true;
     let order = first.order.clone();
     let bytes = first.bytes.clone();
     accumulator.returned(&order, vec![first]);
     add(&mut accumulator, 0, 1);
     let first = only(drain(&mut accumulator, 1, Some(next)));
-    assert_eq!(first.bytes, bytes, "under another number the broker would write it again");
+    assert_eq!(first.bytes, bytes, "a new sequence would duplicate the batch");
     assert!(drain(&mut accumulator, 1, Some(next)).by_leader.is_empty());
     accumulator.settled(&first);
     let second = only(drain(&mut accumulator, 2, Some(next)));
@@ -374,9 +380,9 @@ fn batches_of_an_aborted_transaction_fail_unless_they_may_be_written() {
     accumulator.returned(&order, vec![behind]);
     let unsent = add(&mut accumulator, 0, 2).delivery.outcome;
     accumulator.fail_unwritten(&Error::TransactionAborted);
-    assert!(unsent.is_settled() && !outcomes[1].is_settled(), "it may be written");
+    assert!(unsent.is_settled() && !outcomes[1].is_settled(), "the batch may have been written");
     accumulator.abandoned(&refused);
     accumulator.fail_unwritten(&Error::TransactionAborted);
-    assert!(outcomes[1].is_settled(), "nothing behind a gap is written");
+    assert!(outcomes[1].is_settled(), "nothing after a gap is written");
     assert!(accumulator.is_empty());
 }

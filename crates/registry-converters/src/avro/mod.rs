@@ -144,10 +144,11 @@ mod tests {
         let text = format.describe(given.schema.as_ref()).expect("a schema");
         let parsed = ParsedSchema::parse(SchemaType::Avro, &text, &[], true).expect("valid");
         let mut bytes = Vec::new();
-        format.write(&parsed, given, &mut bytes).expect("written");
-        let schema = format.understand(&parsed, &[], None).expect("understood");
+        format.write(&parsed, given, &mut bytes).expect("the write succeeds");
+        let schema = format.understand(&parsed, &[], None).expect("the schema converts");
         assert_eq!(schema, given.schema, "{text}");
-        let value = format.read(&parsed, &[], schema.as_ref(), &bytes).expect("read");
+        let value =
+            format.read(&parsed, &[], schema.as_ref(), &bytes).expect("the data is readable");
         assert_eq!(value, given.value, "{text}");
         text
     }
@@ -254,8 +255,8 @@ mod tests {
         );
         let format = avro(&[]);
         let parsed = ParsedSchema::parse(SchemaType::Avro, text, &[], true).expect("valid");
-        let schema = format.understand(&parsed, &[], None).expect("understood");
-        let described = format.describe(schema.as_ref()).expect("described");
+        let schema = format.understand(&parsed, &[], None).expect("the schema converts");
+        let described = format.describe(schema.as_ref()).expect("the schema converts");
         assert_eq!(described, text);
 
         let leaf = r#"{"name":"b","mother":null,"below":[],"others":{}}"#;
@@ -265,7 +266,8 @@ mod tests {
         let mut bytes = Vec::new();
         let json = ottla_registry::json::Json::parse(&json).expect("JSON");
         encode(avro_of(&parsed).expect("Avro"), &json, Form::Plain, &mut bytes).expect("encoded");
-        let value = format.read(&parsed, &[], schema.as_ref(), &bytes).expect("read");
+        let value =
+            format.read(&parsed, &[], schema.as_ref(), &bytes).expect("the data is readable");
         let leaf = "Struct{name=b,below=[],others={}}";
         let expected = format!(
             "Struct{{name=a,mother={leaf},below=[Struct{{tree=Struct{{int=7}}}}, \
@@ -273,7 +275,9 @@ mod tests {
         );
         assert_eq!(value.to_string(), expected);
         let mut written = Vec::new();
-        format.write(&parsed, &SchemaAndValue { schema, value }, &mut written).expect("written");
+        format
+            .write(&parsed, &SchemaAndValue { schema, value }, &mut written)
+            .expect("the write succeeds");
         assert_eq!(written, bytes);
     }
 }

@@ -57,10 +57,12 @@ impl Describer<'_> {
     /// Describes a schema. `index` is its position among a struct's fields or a union's branches.
     fn described(&mut self, schema: &Schema, index: Option<usize>) -> Result<Json, ConnectError> {
         let index = index.map(|index| member("connect.index", index as i64));
-        let others = match schema.is(ONE_OF) {
-            true => self.branches(schema)?,
-            false if schema.optional => vec![self.required(schema, None)?],
-            false => return self.required(schema, index),
+        let others = if schema.is(ONE_OF) {
+            self.branches(schema)?
+        } else if schema.optional {
+            vec![self.required(schema, None)?]
+        } else {
+            return self.required(schema, index);
         };
         let null = schema.optional.then(|| Json::object([("type", "null".into())]));
         let one_of = member("oneOf", Json::Array(null.into_iter().chain(others).collect()));

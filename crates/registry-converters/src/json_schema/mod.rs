@@ -164,12 +164,12 @@ mod tests {
         let parsed = ParsedSchema::parse(SchemaType::Json, &text, &[], true).expect("valid");
         let mut bytes = Vec::new();
         let given = SchemaAndValue { schema: Some(Arc::clone(&schema)), value };
-        format.write(&parsed, &given, &mut bytes).expect("written");
+        format.write(&parsed, &given, &mut bytes).expect("the write succeeds");
         assert_eq!(
             String::from_utf8_lossy(&bytes),
             r#"{"z":1,"a":null,"raw":"AQI=","at":5,"tags":[1.5]}"#
         );
-        let read = format.understand(&parsed, &[], None).expect("understood");
+        let read = format.understand(&parsed, &[], None).expect("the schema converts");
         assert_eq!(read, Some(schema));
         assert_eq!(format.read(&parsed, &[], read.as_ref(), &bytes), Ok(given.value));
     }
@@ -184,13 +184,18 @@ mod tests {
         let text = r##"{"type":"object","properties":{"n":{"type":["integer","null"]},"home":{"$ref":"#/definitions/A"},
             "either":{"oneOf":[{"type":"string"},{"type":"number"}]}},
             "definitions":{"A":{"type":"object","properties":{"street":{"type":"string"}}}}}"##;
-        let schema = understand(text).expect("understood").expect("a schema");
+        let schema = understand(text).expect("the schema converts").expect("a schema");
         assert_eq!(schema.version, Some(3));
         let kinds: Vec<_> =
             schema.fields.iter().map(|field| (field.schema.kind, field.schema.optional)).collect();
         assert_eq!(kinds, [(Kind::Int64, true), (Kind::Struct, false), (Kind::Struct, false)]);
         let endless = r##"{"type":"array","items":{"$ref":"#"}}"##;
-        assert!(understand(endless).expect_err("no object").message.contains("is recursive"));
+        assert!(
+            understand(endless)
+                .expect_err("only objects may be recursive")
+                .message
+                .contains("is recursive")
+        );
     }
 
     #[test]
@@ -200,10 +205,12 @@ mod tests {
             "below":{"type":"array","items":{"oneOf":[{"type":"integer"},{"$ref":"#/definitions/B"}]}}},
             "definitions":{"B":{"allOf":[{"$ref":"#/definitions/B"},{"properties":{"tree":{"$ref":"#"}}}]}}}"##;
         let parsed = ParsedSchema::parse(SchemaType::Json, text, &[], true).expect("valid");
-        let schema = format.understand(&parsed, &[], None).expect("understood");
+        let schema = format.understand(&parsed, &[], None).expect("the schema converts");
         let data =
             r#"{"name":"a","mother":{"name":"b"},"below":[7,{"tree":{"name":"c","below":[]}}]}"#;
-        let value = format.read(&parsed, &[], schema.as_ref(), data.as_bytes()).expect("read");
+        let value = format
+            .read(&parsed, &[], schema.as_ref(), data.as_bytes())
+            .expect("the data is readable");
         let branch = "io.confluent.connect.json.OneOf.field";
         let expected = format!(
             "Struct{{name=a,mother=Struct{{name=b}},below=[Struct{{{branch}.0=7}}, \
@@ -217,7 +224,7 @@ mod tests {
         ]);
         let parameters = vec![("ottla.connect.struct.id".to_owned(), "N".to_owned())];
         let node = Arc::new(Schema { parameters, ..node });
-        let text = format.describe(Some(&node)).expect("described");
+        let text = format.describe(Some(&node)).expect("the schema converts");
         assert!(
             text.contains(r##"{"connect.index":1,"oneOf":[{"type":"null"},{"$ref":"#N"}]}"##),
             "{text}"
@@ -228,10 +235,11 @@ mod tests {
         let value = Value::Struct(Struct { schema: Arc::clone(&node), values });
         let given = SchemaAndValue { schema: Some(node), value };
         let mut bytes = Vec::new();
-        format.write(&parsed, &given, &mut bytes).expect("written");
+        format.write(&parsed, &given, &mut bytes).expect("the write succeeds");
         assert_eq!(String::from_utf8_lossy(&bytes), r#"{"id":1,"next":{"id":2,"next":null}}"#);
-        let schema = format.understand(&parsed, &[], None).expect("understood");
-        let read = format.read(&parsed, &[], schema.as_ref(), &bytes).expect("read");
+        let schema = format.understand(&parsed, &[], None).expect("the schema converts");
+        let read =
+            format.read(&parsed, &[], schema.as_ref(), &bytes).expect("the data is readable");
         assert_eq!(read.to_string(), given.value.to_string());
     }
 
@@ -243,9 +251,9 @@ mod tests {
         let dependency = Dependency { name: "address.json".to_owned(), schema: address.to_owned() };
         let parsed =
             ParsedSchema::parse(SchemaType::Json, text, &[dependency], true).expect("valid");
-        let schema = format.understand(&parsed, &[], None).expect("understood");
+        let schema = format.understand(&parsed, &[], None).expect("the schema converts");
         let data = br#"{"home":{"land":"CH"}}"#;
-        let read = format.read(&parsed, &[], schema.as_ref(), data).expect("read");
+        let read = format.read(&parsed, &[], schema.as_ref(), data).expect("the data is readable");
         assert_eq!(read.to_string(), "Struct{home=Struct{land=CH}}");
     }
 
@@ -254,7 +262,7 @@ mod tests {
         let format = JsonSchema::new(&Properties::new());
         let read = |schema: &str, data: &str| {
             let parsed = ParsedSchema::parse(SchemaType::Json, schema, &[], true).expect("valid");
-            let schema = format.understand(&parsed, &[], None).expect("understood");
+            let schema = format.understand(&parsed, &[], None).expect("the schema converts");
             format
                 .read(&parsed, &[], schema.as_ref(), data.as_bytes())
                 .map(|value| value.to_string())

@@ -45,7 +45,8 @@ fn http() -> String {
 impl Identity {
     /// Creates the identity of an instance at `host:port`, which uses HTTPS if `is_secure` is set.
     pub(crate) fn new(
-        (host, port): (String, u16),
+        host: String,
+        port: u16,
         is_secure: bool,
         is_eligible: bool,
         topic: &str,
@@ -137,8 +138,7 @@ mod tests {
     use super::*;
 
     fn member(id: &str, port: u16, is_eligible: bool, is_leader: bool) -> (String, Identity) {
-        let identity =
-            Identity::new(("localhost".to_owned(), port), false, is_eligible, "_schemas");
+        let identity = Identity::new("localhost".to_owned(), port, false, is_eligible, "_schemas");
         (id.to_owned(), Identity { is_leader, ..identity })
     }
 

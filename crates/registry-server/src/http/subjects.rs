@@ -93,7 +93,7 @@ fn entity(call: &Call, name: &str, number: &str) -> Result<SchemaEntity, Refusal
         let has_version = |subject: &Subject| registry.version(subject, number, deleted).is_ok();
         let subject = registry.in_any_context(&subject, has_version);
         let (number, version) = registry.version(&subject, number, deleted)?;
-        shown(call, registry, &subject, (number, version))
+        shown(call, registry, &subject, number, version)
     })
 }
 
@@ -102,7 +102,8 @@ fn shown(
     call: &Call,
     registry: &Registry,
     subject: &Subject,
-    (number, version): (i32, &Version),
+    number: i32,
+    version: &Version,
 ) -> Result<SchemaEntity, Refusal> {
     let entity = SchemaEntity::of_version(registry, subject, number, version);
     Presentation::of(call).apply(registry, &subject.context, &version.content, entity)
@@ -121,7 +122,7 @@ pub(super) async fn with_metadata(Path(name): Path<String>, call: Call) -> Resul
             code: ErrorCode::SchemaNotFound,
             message: "Schema not found".to_owned(),
         })?;
-        shown(&call, registry, &subject, (*number, version))
+        shown(&call, registry, &subject, *number, version)
     })?;
     Reply::of(&entity)
 }
@@ -190,13 +191,14 @@ pub(super) async fn lookup(Path(name): Path<String>, call: Call) -> Result<Reply
     let (_, schema) = SchemaBody::of(&call)?;
     let deleted = call.flag("deleted");
     let entity = call.compute(move |call, registry| {
-        if let Ok(found) = registry.lookup(&subject, schema.clone(), deleted) {
-            return shown(call, registry, &subject, found);
+        if let Ok((number, version)) = registry.lookup(&subject, schema.clone(), deleted) {
+            return shown(call, registry, &subject, number, version);
         }
         let has_schema =
             |subject: &Subject| registry.lookup(subject, schema.clone(), deleted).is_ok();
         let subject = registry.in_any_context(&subject, has_schema);
-        shown(call, registry, &subject, registry.lookup(&subject, schema, deleted)?)
+        let (number, version) = registry.lookup(&subject, schema, deleted)?;
+        shown(call, registry, &subject, number, version)
     });
     Reply::of(&entity.await?)
 }

@@ -202,7 +202,7 @@ impl Check<'_> {
             }
             (Kind::Record(reader, reader_record), Kind::Record(writer, writer_record)) => {
                 let mut all = names(reader, writer, location);
-                self.fields(reader_record, (writer_record, writer_id), location, &mut all);
+                self.fields(reader_record, writer_record, writer_id, location, &mut all);
                 all
             }
             _ => {
@@ -219,7 +219,8 @@ impl Check<'_> {
     fn fields(
         &mut self,
         reader: &Record,
-        (writer, writer_id): (&Record, TypeId),
+        writer: &Record,
+        writer_id: TypeId,
         location: &str,
         all: &mut Vec<Incompatibility>,
     ) {

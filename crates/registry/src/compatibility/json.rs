@@ -206,9 +206,11 @@ impl<'a> Comparison<'a> {
             (Kind::Combined(old_criterion, old), Kind::Combined(new_criterion, new)) => {
                 self.combinations(
                     original,
-                    (*old_criterion, old),
+                    *old_criterion,
+                    old,
                     update,
-                    (*new_criterion, new),
+                    *new_criterion,
+                    new,
                     found,
                 );
             }
@@ -240,8 +242,10 @@ impl<'a> Comparison<'a> {
     /// Compares optional subschemas. A missing subschema allows any value.
     fn optional(
         &mut self,
-        (original, old): (Side<'a>, Option<NodeId>),
-        (update, new): (Side<'a>, Option<NodeId>),
+        original: Side<'a>,
+        old: Option<NodeId>,
+        update: Side<'a>,
+        new: Option<NodeId>,
         path: &str,
         found: &mut Differences,
     ) {
@@ -255,8 +259,10 @@ impl<'a> Comparison<'a> {
 
     fn unevaluated(
         &mut self,
-        (original, old): (Side<'a>, Option<NodeId>),
-        (update, new): (Side<'a>, Option<NodeId>),
+        original: Side<'a>,
+        old: Option<NodeId>,
+        update: Side<'a>,
+        new: Option<NodeId>,
         changes: &changes::Unevaluated,
         path: &str,
         found: &mut Differences,

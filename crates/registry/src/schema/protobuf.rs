@@ -437,7 +437,7 @@ service Orders {
     fn entries_of_maps_do_not_count_among_nested_messages() {
         let text = "syntax = \"proto3\"; message Order { map<string, int32> stock = 5; message Line { int32 n = 1; } }";
         let schema = ProtobufSchema::parse(text, &[]).unwrap();
-        let line = schema.message_at(&[0, 0]).expect("there");
+        let line = schema.message_at(&[0, 0]).expect("the value is present");
         assert_eq!(line.full_name(), "Order.Line");
         assert_eq!(schema.indexes_of("Order.Line"), Some(vec![0, 0]));
         assert!(schema.message_at(&[0, 1]).is_none());

@@ -129,7 +129,7 @@ impl From<Record> for Entry {
 }
 
 fn json(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(value).expect("strings, numbers and lists of them have a JSON form")
+    serde_json::to_vec(value).expect("records serialize to JSON")
 }
 
 impl Registry {

@@ -287,7 +287,7 @@ impl SchemaJson {
 }
 
 fn json(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(value).expect("strings, numbers and lists of them have a JSON form")
+    serde_json::to_vec(value).expect("records serialize to JSON")
 }
 
 fn read<'a, T: Deserialize<'a>>(value: Option<&'a [u8]>) -> Result<Option<T>, serde_json::Error> {

@@ -419,12 +419,10 @@ impl Registry {
         let RequestedSchema { content, parsed, .. } =
             self.parse_request(subject, request, &config, is_checked)?;
         let known = previous.map(|(_, version)| &*version.content);
-        let mut found = reserved_differences((&content, &parsed), known, &config);
-        found.extend(
-            previous
-                .into_iter()
-                .flat_map(|previous| self.compatibility_with(subject, &parsed, previous, &config)),
-        );
+        let mut found = reserved_differences(&content, &parsed, known, &config);
+        found.extend(previous.into_iter().flat_map(|(number, version)| {
+            self.compatibility_with(subject, &parsed, number, version, &config)
+        }));
         Ok(with_settings(found, &config))
     }
 
@@ -442,7 +440,7 @@ impl Registry {
         // Reserved names are checked at every level, against the latest version regardless of its
         // compatibility group.
         let latest = stored().next().map(|(_, version)| &*version.content);
-        let mut found = reserved_differences((content, parsed), latest, config);
+        let mut found = reserved_differences(content, parsed, latest, config);
         let level = config.compatibility_level.unwrap_or_default();
         let group = config.compatibility_group.as_deref();
         let in_group = |version: &Version| {
@@ -451,7 +449,7 @@ impl Registry {
         let mut versions = stored().filter(|(_, version)| in_group(version));
         let count = if level.is_transitive() { usize::MAX } else { 1 };
         let incompatible = versions.by_ref().take(count).find_map(|(number, previous)| {
-            let found = self.compatibility_with(subject, parsed, (*number, previous), config);
+            let found = self.compatibility_with(subject, parsed, *number, previous, config);
             (!found.is_empty()).then_some(found)
         });
         found.extend(incompatible.into_iter().flatten());
@@ -462,7 +460,8 @@ impl Registry {
         &self,
         subject: &Subject,
         parsed: &ParsedSchema,
-        (number, previous): (i32, &Version),
+        number: i32,
+        previous: &Version,
         config: &Config,
     ) -> Vec<String> {
         let level = config.compatibility_level.unwrap_or_default();
@@ -602,7 +601,8 @@ impl Registry {
 
 /// Returns the incompatibilities caused by names that this schema or the previous version reserves.
 fn reserved_differences(
-    (content, parsed): (&Content, &ParsedSchema),
+    content: &Content,
+    parsed: &ParsedSchema,
     previous: Option<&Content>,
     config: &Config,
 ) -> Vec<String> {

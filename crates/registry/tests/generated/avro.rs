@@ -82,7 +82,7 @@ fn write(kind: &Type, value: &Value, out: &mut Vec<u8>) {
                 write_count(usize::from(index + 1 < texts.len()), out);
             }
         }
-        _ => panic!("the value is not of its type"),
+        _ => panic!("the value does not match its type"),
     }
 }
 

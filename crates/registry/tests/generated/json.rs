@@ -141,6 +141,6 @@ fn text(kind: &Type, value: &Value) -> String {
             let links: Vec<_> = texts.iter().map(|text| format!(r#"{{"text":"{text}""#)).collect();
             links.join(r#","next":"#) + &"}".repeat(texts.len())
         }
-        _ => panic!("the value is not of its type"),
+        _ => panic!("the value does not match its type"),
     }
 }

@@ -63,18 +63,25 @@ impl Broker {
             let start = decode_request_header(&mut reader).expect("a header");
             let api = start.api_key;
             let version = start.header.request_api_version;
-            let head = (api, version, start.header.correlation_id);
+            let correlation_id = start.header.correlation_id;
             let response = if api == ApiKey::ApiVersions {
-                framed(head, &self.versions())
+                framed(api, version, correlation_id, &self.versions())
             } else {
                 let request = RequestBody::decode(api, &mut reader, version).expect("a request");
                 let (answer, answered) = oneshot::channel();
                 self.asked.send((request, answer)).ok()?;
                 match answered.await.ok()? {
-                    ScriptedResponse::Subscription(response) => framed(head, &response),
+                    ScriptedResponse::Subscription(response) => {
+                        framed(api, version, correlation_id, &response)
+                    }
                     ScriptedResponse::Push(code) => {
                         let error_code = code.code();
-                        framed(head, &PushTelemetryResponse { error_code, ..Default::default() })
+                        framed(
+                            api,
+                            version,
+                            correlation_id,
+                            &PushTelemetryResponse { error_code, ..Default::default() },
+                        )
                     }
                 }
             };
@@ -90,7 +97,7 @@ impl Broker {
     }
 }
 
-fn framed((api, version, correlation_id): (ApiKey, i16, i32), response: &impl Message) -> Bytes {
+fn framed(api: ApiKey, version: i16, correlation_id: i32, response: &impl Message) -> Bytes {
     let mut writer = Writer::contiguous(64);
     write_response(&mut writer, response, api, version, correlation_id).expect("a response");
     writer.into_bytes()
@@ -129,7 +136,10 @@ impl Scene {
     async fn subscribed() -> Self {
         let mut scene = Self::new(ClientKind::Producer, None, true).await;
         assert_eq!(scene.subscribe(1, &[SENT]).await, Uuid::ZERO);
-        assert_eq!(scene.cluster.client_instance_id(INTERVAL).await.expect("given"), INSTANCE);
+        assert_eq!(
+            scene.cluster.client_instance_id(INTERVAL).await.expect("the broker assigns an ID"),
+            INSTANCE
+        );
         scene
     }
 
@@ -142,7 +152,7 @@ impl Scene {
     async fn subscribe(&mut self, subscription_id: i32, prefixes: &[&str]) -> Uuid {
         let Some((RequestBody::GetTelemetrySubscriptions(request), answer)) = self.next().await
         else {
-            panic!("the client asks for no subscription");
+            panic!("expected a subscription request");
         };
         let _ = answer.send(ScriptedResponse::Subscription(GetTelemetrySubscriptionsResponse {
             client_instance_id: INSTANCE,
@@ -160,7 +170,7 @@ impl Scene {
     /// whether it is the final push.
     async fn take_push(&mut self, records: f64, code: ErrorCode) -> (i32, bool) {
         let Some((RequestBody::PushTelemetry(request), answer)) = self.next().await else {
-            panic!("the client does not push");
+            panic!("expected a push request");
         };
         let data = decompress(CompressionType::Gzip, &request.metrics, 1 << 16).expect("gzip");
         let has = |part: &[u8]| data.windows(part.len()).any(|window| window == part);
@@ -172,7 +182,11 @@ impl Scene {
     }
 
     fn send_records(&self, count: u64) {
-        self.cluster.meters().expect("on").count(ClientKind::Producer, "record.send", count);
+        self.cluster.meters().expect("metrics are enabled").count(
+            ClientKind::Producer,
+            "record.send",
+            count,
+        );
     }
 }
 
@@ -189,7 +203,11 @@ async fn nothing_is_sent_unless_client_and_broker_both_want_it() {
         let asked = scene.next().await;
         assert_eq!(asked.is_some(), refusal.is_none(), "{kind:?} {pushes:?}");
         assert_eq!(scene.cluster.meters().is_some(), refusal.is_none());
-        let error = scene.cluster.client_instance_id(INTERVAL).await.expect_err("no answer");
+        let error = scene
+            .cluster
+            .client_instance_id(INTERVAL)
+            .await
+            .expect_err("the broker does not respond");
         assert_eq!(error.kind(), refusal.unwrap_or(ErrorKind::Timeout));
     }
 }
@@ -205,7 +223,7 @@ async fn each_record_is_counted_once_across_rejected_and_final_pushes() {
     scene.send_records(3);
     scene.take_push(3.0, ErrorCode::UnknownSubscriptionId).await;
     assert_eq!(scene.subscribe(2, &[SENT]).await, INSTANCE);
-    assert_eq!(began.elapsed(), first + INTERVAL, "it asks at once");
+    assert_eq!(began.elapsed(), first + INTERVAL, "the client sends the request immediately");
     scene.send_records(4);
     assert_eq!(scene.take_push(7.0, ErrorCode::None).await, (2, false));
     scene.send_records(2);
@@ -230,7 +248,7 @@ async fn client_that_is_asked_for_nothing_measures_nothing_and_closes_at_once() 
 #[tokio::test(start_paused = true)]
 async fn last_push_passes_a_long_poll_and_a_silent_broker_does_not_hold_up_the_close() {
     let mut scene = Scene::subscribed().await;
-    let connection = scene.cluster.connection(&Target::Any).await.expect("open");
+    let connection = scene.cluster.connection(&Target::Any).await.expect("a connection");
     let _poll = connection.start(&ListGroupsRequest::default(), 0).await.expect("queued");
     let _unanswered = scene.next().await.expect("the long poll");
     let began = Instant::now();
@@ -251,5 +269,5 @@ async fn pushes_survive_a_disconnect_and_stop_on_rejection_or_drop() {
 
     let Scene { cluster, mut asked } = Scene::subscribed().await;
     drop(cluster);
-    assert!(asked.recv().await.is_none(), "its connection has ended");
+    assert!(asked.recv().await.is_none(), "the connection is closed");
 }

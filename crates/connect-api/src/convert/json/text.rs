@@ -70,7 +70,7 @@ mod tests {
         let read = converter.to_value("", Some(&Bytes::from(given))).expect("a value");
         let schema = read.schema.as_deref();
         let mut text = String::new();
-        converter.write(&mut text, schema, &read.value).expect("written");
+        converter.write(&mut text, schema, &read.value).expect("the write succeeds");
         assert_eq!(text, converter.to_json(schema, &read.value).expect("a tree").to_string());
     }
 }

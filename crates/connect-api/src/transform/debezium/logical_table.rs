@@ -178,7 +178,7 @@ mod tests {
         let routed = |pairs: &[(&str, &str)]| {
             let base = [("topic.regex", r"(.*)users_shard(.*)"), ("topic.replacement", "$1users")];
             let transform = create(CLASS, &[&base[..], pairs].concat()).expect("valid");
-            transform.apply(shard()).expect("transformed").expect("a record")
+            transform.apply(shard()).expect("the transform succeeds").expect("a record")
         };
         let record = routed(&[]);
         assert_eq!(record.topic, "s.db.users");
@@ -216,7 +216,7 @@ mod tests {
         shard.key = SchemaAndValue { schema: Some(schema), value };
         let pairs = [("topic.regex", "(.*)_1"), ("topic.replacement", "$1")];
         let transform = create("io.debezium.transforms.ToLogicalTopicRouter", &pairs);
-        let routed = transform.expect("valid").apply(shard).expect("transformed");
+        let routed = transform.expect("valid").apply(shard).expect("the transform succeeds");
         let key = routed.expect("a record").key;
         let expected = "Struct{id=1,__dbz__sourceIdentifier=my-shop.t_1}";
         assert_eq!(key.value.to_string(), expected);

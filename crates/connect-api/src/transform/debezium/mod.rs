@@ -146,6 +146,9 @@ mod tests {
 
     /// Returns the transformed value as a string, or `None` if the record was dropped.
     pub fn shown(transform: &dyn Transform, record: ConnectRecord) -> Option<String> {
-        transform.apply(record).expect("transformed").map(|record| record.value.value.to_string())
+        transform
+            .apply(record)
+            .expect("the transform succeeds")
+            .map(|record| record.value.value.to_string())
     }
 }

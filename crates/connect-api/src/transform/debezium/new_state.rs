@@ -261,13 +261,14 @@ mod tests {
         let more = create(CLASS, &more).expect("valid");
         let changed = more
             .apply(record("u", Some(["1", "a"]), Some(["1", "b"])))
-            .expect("transformed")
+            .expect("the transform succeeds")
             .expect("a record");
         let expected = "Struct{id=1,note=b,__op=u,__table=t,__source_ts_ms=5,__at=7}";
         assert_eq!(changed.value.value.to_string(), expected);
         assert_eq!(changed.headers[0].key, "__op");
         let routed = create(CLASS, &[("route.by.field", "note")]).expect("valid");
-        let routed = routed.apply(record("c", None, Some(["1", "a"]))).expect("transformed");
+        let routed =
+            routed.apply(record("c", None, Some(["1", "a"]))).expect("the transform succeeds");
         assert_eq!(routed.expect("a record").topic, "a");
     }
 
@@ -286,7 +287,7 @@ mod tests {
         let row = create(CLASS, &more)
             .expect("valid")
             .apply(changed.clone())
-            .expect("transformed")
+            .expect("the transform succeeds")
             .expect("a record");
         assert_eq!(row.value.value.to_string(), "Struct{id=1,__op=u,__before_note=old}");
         assert_eq!(row.headers.len(), 1);
@@ -318,8 +319,10 @@ mod tests {
                 create(CLASS, &[("delete.tombstone.handling.mode", mode)]).expect("valid");
             assert_eq!(shown(&*transform, deletion()), deleted, "{mode}");
             assert_eq!(shown(&*transform, tombstone()), dead, "{mode}");
-            let schema =
-                transform.apply(deletion()).expect("transformed").and_then(|one| one.value.schema);
+            let schema = transform
+                .apply(deletion())
+                .expect("the transform succeeds")
+                .and_then(|one| one.value.schema);
             assert_eq!(schema.is_some(), has_schema, "{mode}");
         }
         // The legacy settings still appear in copied configurations.

@@ -158,7 +158,7 @@ fn part(found: (&Schema, &Value)) -> SchemaAndValue {
 }
 
 /// Returns a timestamp column in milliseconds, or `None` if it is null.
-fn time_ms(name: &str, (schema, value): (&Schema, &Value)) -> Result<Option<i64>, ConnectError> {
+fn time_ms(name: &str, schema: &Schema, value: &Value) -> Result<Option<i64>, ConnectError> {
     let unit = match schema.name.as_deref() {
         Some("io.debezium.time.MicroTimestamp") => 1_000,
         Some("io.debezium.time.NanoTimestamp") => 1_000_000,
@@ -217,7 +217,10 @@ impl Outbox {
         record.key = part(column(&self.key)?);
         let own = match self.timestamp.as_str() {
             "" => None,
-            name => time_ms(name, column(name)?)?,
+            name => {
+                let (schema, value) = column(name)?;
+                time_ms(name, schema, value)?
+            }
         };
         let changed = event.get("ts_ms").and_then(|time| match time {
             Value::Int64(ms) => Some(*ms),
@@ -255,24 +258,22 @@ impl Outbox {
         }
         let has_envelope =
             self.more.iter().any(|(_, placement)| matches!(placement, Placement::Envelope(_)));
-        record.value = match has_envelope {
-            _ if is_empty && self.has_tombstones => SchemaAndValue::NULL,
-            false => fields.remove(0).1,
-            true => {
-                let schema = |part: &SchemaAndValue| {
-                    part.schema
-                        .clone()
-                        .unwrap_or_else(|| Schema::optional(SchemaType::String).into())
-                };
-                let own = fields.iter().map(|(name, part)| Field::new(name.clone(), schema(part)));
-                let schema = Schema::structure(own.collect());
-                let schema = Arc::new(schema.named(&message_name(&row.schema, &route)));
-                let values = fields.into_iter().map(|(_, part)| part.value).collect();
-                SchemaAndValue {
-                    value: Value::Struct(Struct { schema: Arc::clone(&schema), values }),
-                    schema: Some(schema),
-                }
+        record.value = if is_empty && self.has_tombstones {
+            SchemaAndValue::NULL
+        } else if has_envelope {
+            let schema = |part: &SchemaAndValue| {
+                part.schema.clone().unwrap_or_else(|| Schema::optional(SchemaType::String).into())
+            };
+            let own = fields.iter().map(|(name, part)| Field::new(name.clone(), schema(part)));
+            let schema = Schema::structure(own.collect());
+            let schema = Arc::new(schema.named(&message_name(&row.schema, &route)));
+            let values = fields.into_iter().map(|(_, part)| part.value).collect();
+            SchemaAndValue {
+                value: Value::Struct(Struct { schema: Arc::clone(&schema), values }),
+                schema: Some(schema),
             }
+        } else {
+            fields.remove(0).1
         };
         Ok(record)
     }
@@ -317,7 +318,7 @@ mod tests {
     }
 
     fn routed(pairs: &[(&str, &str)], record: ConnectRecord) -> Option<ConnectRecord> {
-        create(CLASS, pairs).expect("valid").apply(record).expect("transformed")
+        create(CLASS, pairs).expect("valid").apply(record).expect("the transform succeeds")
     }
 
     #[test]
@@ -360,7 +361,11 @@ mod tests {
         ];
         let message = routed(&at, record.clone()).expect("a message");
         assert_eq!(message.timestamp, Some(1_709_210_096_123));
-        assert_eq!((message.key.value, message.partition), (Value::Null, None), "not the row's");
+        assert_eq!(
+            (message.key.value, message.partition),
+            (Value::Null, None),
+            "the row's key and partition are not inherited"
+        );
         let name = message.value.schema.and_then(|schema| schema.name.clone());
         assert_eq!(name.as_deref(), Some("s.public.outbox.order.Value"));
         let by_null = create(CLASS, &[("route.by.field", "aggregateid")]).expect("valid");

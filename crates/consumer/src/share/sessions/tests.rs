@@ -16,7 +16,10 @@ fn sessions(acquire_mode: AcquireMode) -> Sessions {
 fn leaders(pairs: &[(i32, i32)]) -> BTreeMap<i32, Partitions> {
     let mut leaders: BTreeMap<i32, Partitions> = BTreeMap::new();
     for &(node, index) in pairs {
-        leaders.entry(node).or_default().insert((TOPIC_ID, index), TopicPartition::new("t", index));
+        leaders
+            .entry(node)
+            .or_default()
+            .insert(TopicIdPartition::new(TOPIC_ID, index), TopicPartition::new("t", index));
     }
     leaders
 }
@@ -38,12 +41,12 @@ fn poll(sessions: &mut Sessions, pairs: &[(i32, i32)], now: Instant) -> String {
         words.push(format!("{node}@{epoch}"));
         if let Some(fetch) = fetch {
             words.push(format!("wait={}", fetch.wait_max.as_millis()));
-            words.extend(fetch.added.iter().map(|(_, index)| format!("+{index}")));
-            words.extend(fetch.forgotten.iter().map(|(_, index)| format!("-{index}")));
+            words.extend(fetch.added.iter().map(|id| format!("+{}", id.partition)));
+            words.extend(fetch.forgotten.iter().map(|id| format!("-{}", id.partition)));
         }
         let mut response = Response::default();
         for (id, decisions) in acknowledged.0 {
-            words.push(format!("{}:{:?}", id.1, decisions.keys()));
+            words.push(format!("{}:{:?}", id.partition, decisions.keys()));
             response.acknowledged.insert(id, Ok(()));
         }
         sessions.responded(node, epoch, Ok(response), now);
@@ -64,7 +67,11 @@ fn acknowledgements_of_a_poll_go_with_the_fetch_where_they_can() {
     sessions.queue(decided(1, 0, Release, Cause::Unreadable));
     assert_eq!(poll(&mut sessions, &[(1, 0)], now), "1@3 1:[0]", "no longer assigned");
     assert_eq!(poll(&mut sessions, &[(1, 0)], now), "1@4 wait=500 -1");
-    assert_eq!(sessions.take_completed().len(), 2, "those of the application");
+    assert_eq!(
+        sessions.take_completed().len(),
+        2,
+        "only the application's acknowledgements complete"
+    );
 }
 
 #[test]
@@ -124,7 +131,7 @@ fn response(index: i32, bytes: Vec<u8>, last_offset: i64) -> Response {
     let range =
         AcquiredRecords { first_offset: 0, last_offset, delivery_count: 1, ..Default::default() };
     let decoder = Decoder::new(partition.clone(), bytes.into(), vec![range], true);
-    let fetched = vec![((TOPIC_ID, index), partition, Ok(decoder))];
+    let fetched = vec![(TopicIdPartition::new(TOPIC_ID, index), partition, Ok(decoder))];
     Response { lock_timeout: Some(LOCK), fetched, ..Response::default() }
 }
 

@@ -60,8 +60,9 @@ impl Log {
         }
         let records = batch.records(RECORDS_BYTES_MAX).expect("readable");
         let value = |value: &[u8]| u32::from_be_bytes(value[..4].try_into().expect("four bytes"));
-        let values =
-            records.views().map(|record| value(record.expect("readable").value.expect("set")));
+        let values = records
+            .views()
+            .map(|record| value(record.expect("readable").value.expect("the record has a value")));
         self.batches.push(Written { epoch, first, last, values: values.collect() });
         ErrorCode::None
     }
@@ -99,7 +100,7 @@ impl Run {
     }
 
     fn any_node(&self) -> i32 {
-        i32::try_from(self.dice.below(NODES as u64)).expect("small")
+        i32::try_from(self.dice.below(NODES as u64)).expect("within the size limit")
     }
 
     fn send(&mut self) {
@@ -110,7 +111,7 @@ impl Run {
         let routes = Routes { may_send: &may_send, ..routes(&leader, Some(self.identity)) };
         let drained = self.accumulator.drain(self.now, &routes);
         if drained.needs_new_epoch {
-            self.identity = self.identity.next().expect("few failures");
+            self.identity = self.identity.next().expect("the epoch is not exhausted");
         }
         for batch in drained.by_leader.into_values().flatten() {
             self.flights[known_leader as usize].push_back(Flight { batch, answer: None });
@@ -214,13 +215,13 @@ impl Run {
     }
 
     fn add(&mut self) {
-        let number = u32::try_from(self.outcomes.len()).expect("few");
+        let number = u32::try_from(self.outcomes.len()).expect("the count fits in a u32");
         let value = [number.to_be_bytes(); 10].concat();
         let content = Content { timestamp: 1, key: None, value: Some(&value), headers: &[] };
         let memory = Arc::new(Semaphore::new(1)).try_acquire_owned().ok();
         let key = TopicPartition::new("t", 0);
         let added = self.accumulator.add(&key, &content, &mut { memory }, self.now);
-        self.outcomes.push(added.expect("valid").expect("memory was given").delivery);
+        self.outcomes.push(added.expect("valid").expect("memory was reserved").delivery);
     }
 
     fn step(&mut self) {

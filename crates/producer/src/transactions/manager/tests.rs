@@ -31,9 +31,9 @@ impl Bench {
     /// Creates a manager that already has a producer ID.
     fn ready(transaction_version: i16) -> Bench {
         let mut bench = Bench::new(transaction_version);
-        let call = bench.manager.init().expect("possible");
+        let call = bench.manager.init().expect("the transaction state allows the call");
         bench.answer(Ok(Answer::Identified(FIRST)));
-        call.result().expect("known").expect("identified");
+        call.result().expect("the result is available").expect("InitProducerId succeeds");
         bench
     }
 
@@ -45,8 +45,8 @@ impl Bench {
     /// Creates a manager with an open transaction that has a record in partition 0.
     fn writing(transaction_version: i16) -> Bench {
         let mut bench = Bench::ready(transaction_version);
-        bench.manager.begin().expect("possible");
-        bench.manager.check_send(&key(0)).expect("possible");
+        bench.manager.begin().expect("the transaction state allows the call");
+        bench.manager.check_send(&key(0)).expect("the transaction state allows the call");
         bench.manager.add_partition(&key(0));
         bench
     }
@@ -67,11 +67,11 @@ impl Bench {
 }
 
 fn text(result: Result<impl std::fmt::Debug, Error>) -> String {
-    result.expect_err("refused").to_string()
+    result.expect_err("should be rejected").to_string()
 }
 
 fn failed(call: &Call) -> Error {
-    call.result().expect("known").expect_err("failed")
+    call.result().expect("the result is available").expect_err("failed")
 }
 
 #[test]
@@ -80,53 +80,63 @@ fn partitions_are_added_by_request_up_to_transaction_version_1() {
     assert!(!bench.manager.may_write(&key(0)));
     let request = bench.answer(Err(ErrorCode::ConcurrentTransactions.into()));
     assert_eq!(request, Request::AddPartitions { partitions: vec![key(0)] });
-    let again = bench.manager.next_request(false).expect("again");
-    assert_eq!(again.pause, Duration::from_millis(20), "the transaction before it ends soon");
+    let again = bench.manager.next_request(false).expect("the request is retried");
+    assert_eq!(
+        again.pause,
+        Duration::from_millis(20),
+        "the previous transaction is about to complete"
+    );
     let results = vec![(key(0), ErrorCode::None)];
     let Outgoing { request, call, .. } = again;
     let outcome = Ok(Answer::Partitions(results));
     bench.manager.answered(Answered { request, call, outcome, versions: None });
     assert!(bench.manager.may_write(&key(0)));
 
-    let commit = bench.manager.commit().expect("possible");
+    let commit = bench.manager.commit().expect("the transaction state allows the call");
     assert!(bench.manager.next_request(true).is_none(), "batches come first");
     let request = bench.answer(Ok(Answer::Ended(None)));
     assert_eq!(request, Request::End { committed: true });
-    assert!(commit.result().expect("known").is_ok());
-    assert_eq!(bench.manager.identity(), Some(FIRST), "the epoch stays");
+    assert!(commit.result().expect("the result is available").is_ok());
+    assert_eq!(bench.manager.identity(), Some(FIRST), "the epoch is unchanged");
     assert!(!bench.manager.may_write(&key(0)));
 }
 
 #[test]
 fn every_transaction_has_its_epoch_from_transaction_version_2() {
     let mut bench = Bench::writing(2);
-    assert!(bench.manager.may_write(&key(0)), "its leader adds it");
+    assert!(bench.manager.may_write(&key(0)), "the leader adds the partition");
     let (offsets, group) = offsets();
-    let sent = bench.manager.send_offsets(&offsets, &group).expect("possible");
+    let sent = bench
+        .manager
+        .send_offsets(&offsets, &group)
+        .expect("the transaction state allows the call");
     let results = Answer::Partitions(vec![(key(0), ErrorCode::None)]);
     let request = bench.answer(Ok(results));
     assert!(matches!(request, Request::CommitOffsets { .. }), "AddOffsetsToTxn is not needed");
-    assert!(sent.result().expect("known").is_ok());
-    let commit = bench.manager.commit().expect("possible");
+    assert!(sent.result().expect("the result is available").is_ok());
+    let commit = bench.manager.commit().expect("the transaction state allows the call");
     bench.answer(Ok(Answer::Ended(Some(SECOND))));
-    assert!(commit.result().expect("known").is_ok());
+    assert!(commit.result().expect("the result is available").is_ok());
     assert_eq!(bench.manager.identity(), Some(SECOND));
 }
 
 #[test]
 fn offsets_are_added_before_they_are_committed_up_to_transaction_version_1() {
     let mut bench = Bench::ready(0);
-    bench.manager.begin().expect("possible");
+    bench.manager.begin().expect("the transaction state allows the call");
     let (offsets, group) = offsets();
-    let sent = bench.manager.send_offsets(&offsets, &group).expect("possible");
+    let sent = bench
+        .manager
+        .send_offsets(&offsets, &group)
+        .expect("the transaction state allows the call");
     assert!(matches!(bench.answer(Ok(Answer::OffsetsAdded)), Request::AddOffsets { .. }));
     let loading = ErrorCode::CoordinatorLoadInProgress;
     bench.answer(Ok(Answer::Partitions(vec![(key(0), loading)])));
     assert!(sent.result().is_none(), "tried again");
     let request = bench.answer(Ok(Answer::Partitions(vec![(key(0), ErrorCode::None)])));
     assert!(matches!(request, Request::CommitOffsets { .. }));
-    assert!(sent.result().expect("known").is_ok());
-    bench.manager.commit().expect("possible");
+    assert!(sent.result().expect("the result is available").is_ok());
+    bench.manager.commit().expect("the transaction state allows the call");
     assert_eq!(bench.answer(Ok(Answer::Ended(None))), Request::End { committed: true });
 }
 
@@ -135,10 +145,15 @@ fn empty_transactions_end_without_a_request() {
     for version in 0..=2 {
         let mut bench = Bench::ready(version);
         for committed in [true, false] {
-            bench.manager.begin().expect("possible");
+            bench.manager.begin().expect("the transaction state allows the call");
             let end = if committed { bench.manager.commit() } else { bench.manager.abort() };
             assert!(bench.manager.next_request(false).is_none());
-            assert!(end.expect("possible").result().expect("known").is_ok());
+            assert!(
+                end.expect("the transaction state allows the call")
+                    .result()
+                    .expect("the result is available")
+                    .is_ok()
+            );
         }
     }
 }
@@ -148,12 +163,12 @@ fn newer_transaction_version_begins_with_a_new_epoch() {
     let mut bench = Bench::writing(1);
     bench.added(0);
     bench.versions = CoordinatorVersions { features_epoch: 2, ..versions(2) };
-    let commit = bench.manager.commit().expect("possible");
+    let commit = bench.manager.commit().expect("the transaction state allows the call");
     bench.answer(Ok(Answer::Ended(None)));
     assert!(commit.result().is_none());
     let request = bench.answer(Ok(Answer::Identified(SECOND)));
     assert_eq!(request, Request::Identify { current: Some(FIRST) });
-    assert!(commit.result().expect("known").is_ok());
+    assert!(commit.result().expect("the result is available").is_ok());
     assert!(bench.manager.is_implicit());
 }
 
@@ -268,25 +283,25 @@ fn calls_in_the_wrong_state_return_kafkas_error_messages() {
         text(bench.manager.send_offsets(&offsets, &group)),
         "Cannot send offsets if a transaction is not in progress (currentState= READY)"
     );
-    bench.manager.begin().expect("still possible");
+    bench.manager.begin().expect("the producer is still usable");
 }
 
 #[test]
 fn calls_that_timed_out_are_repeated_before_others() {
     let mut bench = Bench::writing(2);
-    let first = bench.manager.commit().expect("possible");
+    let first = bench.manager.commit().expect("the transaction state allows the call");
     assert_eq!(
         text(bench.manager.abort()),
         "Cannot attempt operation `abortTransaction` because the previous call to `commitTransaction` timed out and \
          must be retried"
     );
     assert!(text(bench.manager.begin()).contains("`beginTransaction`"));
-    let again = bench.manager.commit().expect("repeated");
+    let again = bench.manager.commit().expect("the call can be retried");
     assert!(Arc::ptr_eq(&first, &again));
     bench.answer(Ok(Answer::Ended(Some(SECOND))));
     assert!(text(bench.manager.begin()).contains("must be retried"), "the result was not seen");
-    assert!(again.result().expect("known").is_ok());
-    bench.manager.begin().expect("possible");
+    assert!(again.result().expect("the result is available").is_ok());
+    bench.manager.begin().expect("the transaction state allows the call");
 }
 
 #[test]
@@ -296,26 +311,26 @@ fn failed_records_make_the_transaction_abortable() {
         if version == 1 {
             bench.added(0);
         }
-        let commit = bench.manager.commit().expect("possible");
+        let commit = bench.manager.commit().expect("the transaction state allows the call");
         bench.manager.send_failed(&ErrorCode::InvalidRecord.into());
         assert!(bench.manager.next_request(false).is_none());
         let error = failed(&commit);
         assert!(matches!(error, Error::TransactionFailed { .. }), "{error:?}");
         assert_eq!(error.code(), Some(ErrorCode::InvalidRecord));
         assert!(text(bench.manager.commit()).starts_with("Cannot execute transactional method"));
-        let waiting = bench.manager.error_of_waiting_batches().expect("they fail");
+        let waiting = bench.manager.error_of_waiting_batches().expect("unsent batches fail");
         assert_eq!(waiting.code(), Some(ErrorCode::InvalidRecord));
 
-        let abort = bench.manager.abort().expect("possible");
+        let abort = bench.manager.abort().expect("the transaction state allows the call");
         let next = Some(SECOND).filter(|_| version == 2);
         assert_eq!(bench.answer(Ok(Answer::Ended(next))), Request::End { committed: false });
         if version == 1 {
             let request = bench.answer(Ok(Answer::Identified(SECOND)));
             assert_eq!(request, Request::Identify { current: Some(FIRST) }, "sequences have a gap");
         }
-        assert!(abort.result().expect("known").is_ok());
+        assert!(abort.result().expect("the result is available").is_ok());
         assert_eq!(bench.manager.identity(), Some(SECOND));
-        bench.manager.begin().expect("possible again");
+        bench.manager.begin().expect("a new transaction can begin");
     }
 }
 
@@ -325,7 +340,7 @@ fn fenced_producers_fail_every_call() {
     bench.answer(Err(ErrorCode::InvalidProducerEpoch.into()));
     let fenced = "Producer with transactionalId 'id' and (producerId=7, epoch=0) has been fenced by \
                   another producer with the same transactionalId";
-    let error = bench.manager.commit().expect_err("refused");
+    let error = bench.manager.commit().expect_err("should be rejected");
     assert!(matches!(error, Error::ProducerFailed { .. }), "{error:?}");
     assert_eq!((error.code(), &*error.to_string()), (Some(ErrorCode::ProducerFenced), fenced));
     assert_eq!(text(bench.manager.abort()), fenced);
@@ -337,10 +352,10 @@ fn fenced_producers_fail_every_call() {
 fn old_coordinators_can_not_close_a_gap() {
     let mut bench = Bench::new(0);
     bench.versions.bumps_epochs = false;
-    let call = bench.manager.init().expect("possible");
+    let call = bench.manager.init().expect("the transaction state allows the call");
     bench.answer(Ok(Answer::Identified(FIRST)));
-    call.result().expect("known").expect("identified");
-    bench.manager.begin().expect("possible");
+    call.result().expect("the result is available").expect("InitProducerId succeeds");
+    bench.manager.begin().expect("the transaction state allows the call");
     bench.manager.send_failed(&ErrorCode::InvalidRecord.into());
     assert_eq!(bench.manager.state, State::FatalError);
 }

@@ -21,7 +21,7 @@ impl<'a> Comparison<'a> {
     ) {
         let old = original.1;
         let new = update.1;
-        self.optional((original.0, old.all), (update.0, new.all), "/items", found);
+        self.optional(original.0, old.all, update.0, new.all, "/items", found);
         for index in 0..old.first.len().max(new.first.len()) {
             match (old.first.get(index), new.first.get(index)) {
                 (Some(old), Some(new)) => {
@@ -38,8 +38,10 @@ impl<'a> Comparison<'a> {
         }
         self.rest(original, update, found);
         self.unevaluated(
-            (original.0, old.unevaluated),
-            (update.0, new.unevaluated),
+            original.0,
+            old.unevaluated,
+            update.0,
+            new.unevaluated,
             &changes::UNEVALUATED_ITEMS,
             "/unevaluatedItems",
             found,

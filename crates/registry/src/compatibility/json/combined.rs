@@ -9,9 +9,11 @@ impl<'a> Comparison<'a> {
     pub(super) fn combinations(
         &mut self,
         original: Side<'a>,
-        (old_criterion, old): (Criterion, &[NodeId]),
+        old_criterion: Criterion,
+        old: &[NodeId],
         update: Side<'a>,
-        (new_criterion, new): (Criterion, &[NodeId]),
+        new_criterion: Criterion,
+        new: &[NodeId],
         found: &mut Differences,
     ) {
         if old_criterion != new_criterion {

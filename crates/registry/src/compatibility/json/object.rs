@@ -32,7 +32,7 @@ impl<'a> Comparison<'a> {
                         update.0.at(*new_property),
                         found,
                     );
-                    required(name, old, (update.0, new, *new_property), found);
+                    required(name, old, update.0, new, *new_property, found);
                 }
                 (None, Some(property)) => self.added(name, *property, original, update, found),
                 (Some(property), None) => self.removed(name, *property, original, update, found),
@@ -41,8 +41,10 @@ impl<'a> Comparison<'a> {
         }
         self.additional(original, update, found);
         self.unevaluated(
-            (original.0, old.unevaluated),
-            (update.0, new.unevaluated),
+            original.0,
+            old.unevaluated,
+            update.0,
+            new.unevaluated,
             &changes::UNEVALUATED_PROPERTIES,
             "/unevaluatedProperties",
             found,
@@ -200,7 +202,9 @@ fn keys<'a, V>(old: &'a BTreeMap<String, V>, new: &'a BTreeMap<String, V>) -> BT
 fn required(
     name: &str,
     old: &ObjectRules,
-    (update, new, property): (Side<'_>, &ObjectRules, NodeId),
+    update: Side<'_>,
+    new: &ObjectRules,
+    property: NodeId,
     found: &mut Differences,
 ) {
     let path = format!("/required/{name}");

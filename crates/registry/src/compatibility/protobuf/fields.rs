@@ -106,13 +106,15 @@ impl<'s> Comparison<'s> {
         if old.name != new.name {
             found.add(changes::FIELD_NAME_CHANGED, path);
         }
-        self.kinds((&old.kind, old.label), (&new.kind, new.label), at, path, found);
+        self.kinds(&old.kind, old.label, &new.kind, new.label, at, path, found);
     }
 
     fn kinds(
         &mut self,
-        (old, old_label): (&str, Option<Label>),
-        (new, new_label): (&str, Option<Label>),
+        old: &str,
+        old_label: Option<Label>,
+        new: &str,
+        new_label: Option<Label>,
         at: &Scopes<'_>,
         path: &str,
         found: &mut Differences,
@@ -138,11 +140,11 @@ impl<'s> Comparison<'s> {
                 }
             }
             (Shape::Map(old_key, old_value), Shape::Map(new_key, new_value)) => {
-                self.kinds((&old_key, None), (&new_key, None), at, path, found);
-                self.kinds((&old_value, None), (&new_value, None), at, path, found);
+                self.kinds(&old_key, None, &new_key, None, at, path, found);
+                self.kinds(&old_value, None, &new_value, None, at, path, found);
             }
-            (Shape::Message(Some(old)), Shape::Message(Some(new))) => {
-                self.named_type(old, new, path, found);
+            (Shape::Message(Some((old_name, old))), Shape::Message(Some((new_name, new)))) => {
+                self.named_type(old_name, old, new_name, new, path, found);
             }
             (Shape::Message(_), Shape::Message(_)) => {
                 if old != new {
@@ -158,8 +160,10 @@ impl<'s> Comparison<'s> {
     /// their declaration.
     fn named_type(
         &mut self,
-        (old_name, old): (String, Target<'s>),
-        (new_name, new): (String, Target<'s>),
+        old_name: String,
+        old: Target<'s>,
+        new_name: String,
+        new: Target<'s>,
         path: &str,
         found: &mut Differences,
     ) {

@@ -18,8 +18,14 @@ use protox::prost_reflect::{DynamicMessage, FileDescriptor};
 use options::{NamedOption, declarations, in_brackets, quoted, resolved_options, written_option};
 
 /// Numbers of the descriptor fields that hold messages and enums, as used in source location paths.
-const IN_FILE: (i32, i32) = (4, 5);
-const IN_MESSAGE: (i32, i32) = (3, 4);
+#[derive(Clone, Copy)]
+struct TypeTags {
+    message: i32,
+    enumeration: i32,
+}
+
+const IN_FILE: TypeTags = TypeTags { message: 4, enumeration: 5 };
+const IN_MESSAGE: TypeTags = TypeTags { message: 3, enumeration: 4 };
 
 /// Exclusive upper bound of field numbers.
 const FIELD_NUMBER_END: i32 = 536_870_912;
@@ -102,7 +108,7 @@ impl Printer<'_> {
         enums: &[EnumDescriptorProto],
         scope: &str,
         path: &[i32],
-        (message_tag, enum_tag): (i32, i32),
+        tags: TypeTags,
     ) -> Vec<String> {
         let path = |tag: i32, index: usize| {
             [path, &[tag, i32::try_from(index).unwrap_or(i32::MAX)]].concat()
@@ -112,11 +118,14 @@ impl Printer<'_> {
         for (index, message) in
             messages.iter().enumerate().filter(|(_, message)| !is_map_entry(message))
         {
-            let path = path(message_tag, index);
+            let path = path(tags.message, index);
             types.push((place(&path), self.message(message, scope, &path)));
         }
         for (index, enumeration) in enums.iter().enumerate() {
-            types.push((place(&path(enum_tag, index)), self.enumeration(enumeration, scope)));
+            types.push((
+                place(&path(tags.enumeration, index)),
+                self.enumeration(enumeration, scope),
+            ));
         }
         types.sort_by_key(|(place, _)| *place);
         types.into_iter().map(|(_, text)| text).collect()

@@ -490,6 +490,6 @@ fn register(
     let request = Request::Register { subject: subject.clone(), schema, id: None, version: None };
     match working_copy.carry_out(request)? {
         Response::Registered { version, .. } => Ok((subject, version)),
-        _ => unreachable!("a registration is answered with its version"),
+        _ => unreachable!("a registration returns its version"),
     }
 }

@@ -31,7 +31,7 @@ impl Coordinator {
                 assert!(current.is_none_or(|current| current.epoch <= self.identity.epoch));
                 self.partitions.clear();
                 self.has_offsets = false;
-                self.identity = self.identity.next().expect("few transactions");
+                self.identity = self.identity.next().expect("the epoch is not exhausted");
                 Ok(Answer::Identified(self.identity))
             }
             Request::AddPartitions { partitions } => {
@@ -54,13 +54,16 @@ impl Coordinator {
             Request::End { committed } => {
                 let is_open = !self.partitions.is_empty() || self.has_offsets;
                 let repeats = !is_open && asks.map(|asks| (asks, *committed)) == self.ended;
-                assert!(repeats || (is_current && (is_open || !committed)), "nothing to end");
+                assert!(
+                    repeats || (is_current && (is_open || !committed)),
+                    "EndTxn without an open transaction"
+                );
                 if !repeats {
                     self.ended = asks.map(|asks| (asks, *committed));
                     self.partitions.clear();
                     self.has_offsets = false;
                     if self.version == 2 {
-                        self.identity = self.identity.next().expect("few transactions");
+                        self.identity = self.identity.next().expect("the epoch is not exhausted");
                     }
                 }
                 Ok(Answer::Ended(Some(self.identity).filter(|_| self.version == 2)))
@@ -99,7 +102,10 @@ impl Run {
             if self.coordinator.version == 2 {
                 self.coordinator.partitions.insert(key);
             } else {
-                assert!(self.coordinator.partitions.contains(&key), "written before it was added");
+                assert!(
+                    self.coordinator.partitions.contains(&key),
+                    "a partition was written before it was added"
+                );
             }
         }
         let has_batches = !self.batches.is_empty();
@@ -107,10 +113,12 @@ impl Run {
         assert!(self.manager.next_request(has_batches).is_none(), "one at a time");
         assert!(!has_batches || !matches!(outgoing.request, Request::End { .. }));
         let lost = || Error::Disconnected { address: "c:1".to_owned(), detail: String::new() };
-        let outcome = match self.chance(self.losses) {
-            true if self.chance(50) => Err(ErrorCode::ConcurrentTransactions.into()),
-            true => Err(lost()),
-            false => self.coordinator.serve(&outgoing),
+        let outcome = if !self.chance(self.losses) {
+            self.coordinator.serve(&outgoing)
+        } else if self.chance(50) {
+            Err(ErrorCode::ConcurrentTransactions.into())
+        } else {
+            Err(lost())
         };
         let outcome = if self.chance(self.losses) { Err(lost()) } else { outcome };
         let Outgoing { request, call, .. } = outgoing;
@@ -129,14 +137,15 @@ impl Run {
         for _ in 0..RECOVERY_STEPS_MAX {
             self.step();
         }
-        call.result().expect("it ends when nothing is lost")
+        call.result().expect("the call completes once message loss stops")
     }
 
     fn transaction(&mut self) {
         self.manager.begin().expect("the last transaction has ended");
         let mut has_failed = false;
         for _ in 0..self.dice.below(8) {
-            let key = key(i32::try_from(self.dice.below(PARTITIONS)).expect("small"));
+            let key =
+                key(i32::try_from(self.dice.below(PARTITIONS)).expect("within the size limit"));
             if self.manager.check_send(&key).is_err() {
                 assert!(has_failed);
                 break;
@@ -154,7 +163,10 @@ impl Run {
         }
         if !has_failed && self.chance(30) {
             let (offsets, group) = offsets();
-            let sent = self.manager.send_offsets(&offsets, &group).expect("possible");
+            let sent = self
+                .manager
+                .send_offsets(&offsets, &group)
+                .expect("the transaction state allows the call");
             self.finish(&sent).expect("committed with the transaction");
         }
         if self.chance(70) {
@@ -164,7 +176,7 @@ impl Run {
                 return;
             }
         }
-        let call = self.manager.abort().expect("possible");
+        let call = self.manager.abort().expect("the transaction state allows the call");
         self.finish(&call).expect("aborted");
     }
 }
@@ -173,7 +185,7 @@ impl Run {
 fn transactions_complete_despite_message_loss() {
     for seed in SEEDS {
         let dice = SeededRandom::new(seed);
-        let version = i16::try_from(dice.below(3)).expect("small");
+        let version = i16::try_from(dice.below(3)).expect("within the size limit");
         let losses = dice.below(60);
         let coordinator = Coordinator {
             version,
@@ -185,8 +197,8 @@ fn transactions_complete_despite_message_loss() {
         let manager = TransactionManager::new("id".into(), Duration::from_millis(100));
         let mut run = Run { dice, manager, coordinator, batches: Vec::new(), losses };
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            let call = run.manager.init().expect("possible");
-            run.finish(&call).expect("identified");
+            let call = run.manager.init().expect("the transaction state allows the call");
+            run.finish(&call).expect("InitProducerId succeeds");
             for _ in 0..5 {
                 run.transaction();
                 assert!(run.coordinator.partitions.is_empty() && !run.coordinator.has_offsets);

@@ -248,7 +248,7 @@ impl Normalizer<'_> {
     /// Merges assignments to the same option. Maps are merged, and any other value replaces the
     /// previous value.
     fn one_of(&self, field: &Field, same: &[Setting]) -> Setting {
-        let (first, others) = same.split_first().expect("options of the same name");
+        let (first, others) = same.split_first().expect("the group of options is not empty");
         let mut value = first.value.clone();
         let mut members = Vec::new();
         for other in others {
