@@ -14,13 +14,14 @@ use ottla_wire::messages::OffsetCommitKey;
 
 use crate::classic::{ClassicGroup, Draft, Member};
 use crate::config::Config;
-use crate::consumer::{ConsumerGroup, SoftState};
+use crate::consumer::{Consumer, ConsumerGroup};
 use crate::group::{Event, Group, GroupCounters, History, Metadata, State};
+use crate::modern::{self, SoftState};
 use crate::offsets::{Committed, Offsets};
 use crate::record::{ConsumerRecord, Record};
 use crate::request::{Body, Request, Response};
-use crate::share::{self, ShareGroup};
-use crate::streams::{self, StreamsGroup};
+use crate::share::{Share, ShareGroup};
+use crate::streams::{Streams, StreamsGroup};
 
 /// Coordinates the groups of one `__consumer_offsets` partition.
 #[derive(Debug)]
@@ -75,17 +76,17 @@ enum SoftChange {
     /// Replaces the soft state of a consumer group.
     Consumer {
         group_id: String,
-        soft: SoftState,
+        soft: SoftState<Consumer>,
     },
     /// Replaces the soft state of a share group.
     Share {
         group_id: String,
-        soft: share::SoftState,
+        soft: SoftState<Share>,
     },
     /// Replaces the soft state of a streams group.
     Streams {
         group_id: String,
-        soft: streams::SoftState,
+        soft: SoftState<Streams>,
     },
     Metadata(Metadata),
     RenewSession {
@@ -116,16 +117,16 @@ impl Touch {
         })
     }
 
-    pub(crate) fn consumer(group_id: &str, soft: SoftState) -> Self {
-        Self(SoftChange::Consumer { group_id: group_id.to_owned(), soft })
+    pub(crate) fn consumer(group_id: String, soft: SoftState<Consumer>) -> Self {
+        Self(SoftChange::Consumer { group_id, soft })
     }
 
-    pub(crate) fn share(group_id: &str, soft: share::SoftState) -> Self {
-        Self(SoftChange::Share { group_id: group_id.to_owned(), soft })
+    pub(crate) fn share(group_id: String, soft: SoftState<Share>) -> Self {
+        Self(SoftChange::Share { group_id, soft })
     }
 
-    pub(crate) fn streams(group_id: &str, soft: streams::SoftState) -> Self {
-        Self(SoftChange::Streams { group_id: group_id.to_owned(), soft })
+    pub(crate) fn streams(group_id: String, soft: SoftState<Streams>) -> Self {
+        Self(SoftChange::Streams { group_id, soft })
     }
 
     /// Adds events to the group's history. Returns `None` if there are no events.
@@ -322,21 +323,21 @@ impl Machine for GroupCoordinator {
             SoftChange::Consumer { group_id, soft } => {
                 self.change_group(&group_id, |group| {
                     if let Group::Consumer(group) = group {
-                        group.set_soft(soft);
+                        group.soft = soft;
                     }
                 });
             }
             SoftChange::Share { group_id, soft } => {
                 self.change_group(&group_id, |group| {
                     if let Group::Share(group) = group {
-                        group.set_soft(soft);
+                        group.soft = soft;
                     }
                 });
             }
             SoftChange::Streams { group_id, soft } => {
                 self.change_group(&group_id, |group| {
                     if let Group::Streams(group) = group {
-                        group.set_soft(soft);
+                        group.soft = soft;
                     }
                 });
             }
@@ -457,9 +458,13 @@ impl GroupCoordinator {
         for group in self.groups() {
             decision.extend(match group {
                 Group::Classic(group) => self.start_classic_group(group, now),
-                Group::Consumer(group) => self.start_consumer_group(group, now),
+                Group::Consumer(group) => modern::Draft::new(self, now, group.clone())
+                    .with_timers_started()
+                    .into_decision(),
                 Group::Share(group) => self.start_share_group(group, now),
-                Group::Streams(group) => self.start_streams_group(group, now),
+                Group::Streams(group) => modern::Draft::new(self, now, group.clone())
+                    .with_timers_started()
+                    .into_decision(),
             });
         }
         decision.touches.push(Touch(SoftChange::Started(now)));

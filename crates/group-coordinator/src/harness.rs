@@ -7,6 +7,7 @@ use bytes::Bytes;
 use ottla_metadata::MetadataImage;
 use ottla_sim::Subject;
 use ottla_state_machine::{Millis, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -90,7 +91,7 @@ impl DerefMut for Harness {
 impl Harness {
     pub(crate) fn new(config: Config) -> Self {
         let metadata = Metadata::new(Arc::new(MetadataImage::empty()));
-        let trial = ottla_sim::Trial::new(Groups { config, metadata }, BEGIN);
+        let trial = ottla_sim::Trial::new(Groups { config, metadata }, MonotonicMillis(BEGIN));
         Self { trial, visible_topics: VisibleTopics::default() }
     }
 

@@ -17,6 +17,7 @@
 //! - `group`: requests that apply to any group type
 //! - `classic`, `consumer`: the two group protocols for consumers
 //! - `share`, `streams`: share groups and Kafka Streams groups
+//! - `modern`: membership, epochs and target assignment for all but classic groups
 //! - `assignor`: server-side assignors
 //! - `offsets`: committing, fetching, deleting and expiring offsets
 mod assignor;
@@ -25,6 +26,7 @@ pub mod config;
 mod consumer;
 pub mod coordinator;
 mod group;
+mod modern;
 mod offsets;
 pub mod record;
 pub mod request;

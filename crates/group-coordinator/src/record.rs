@@ -4,10 +4,8 @@
 //! tombstone for its key. Records of unknown types, which a newer broker may have written, are
 //! preserved but ignored.
 
-mod consumer;
 mod entry;
-mod share;
-mod streams;
+mod modern;
 
 use bytes::Bytes;
 use ottla_wire::codec::{
@@ -18,10 +16,9 @@ use ottla_wire::messages::{
 };
 use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 
-pub use consumer::ConsumerRecord;
 pub use entry::Entry;
-pub use share::ShareRecord;
-pub use streams::StreamsRecord;
+pub use modern::{ConsumerRecord, ShareRecord, StreamsRecord};
+pub(crate) use modern::{GroupRecord, TargetMetadata};
 
 /// The key type of commits from before Kafka 0.9. They decode the same way as current commits.
 const LEGACY_OFFSET_COMMIT: i16 = 0;

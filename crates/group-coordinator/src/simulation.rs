@@ -53,10 +53,10 @@ fn disturb(harness: &mut Harness, dice: &Dice) {
     if dice.one_in(8) {
         harness.lags = dice.one_in(2);
     }
-    match harness.lags {
-        true if dice.one_in(3) => harness.commit_appends(dice.below(4) as usize),
-        true => {}
-        false => harness.commit_all(),
+    if !harness.lags {
+        harness.commit_all();
+    } else if dice.one_in(3) {
+        harness.commit_appends(dice.below(4) as usize);
     }
 }
 

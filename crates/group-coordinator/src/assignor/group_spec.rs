@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_wire::Uuid;
 
 use super::{mixed, range, uniform};
-use crate::consumer::Assignment;
+use crate::modern::Assignment;
 
 /// A member with its subscription and previous target assignment.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_wire::Uuid;
 
 use super::GroupSpec;
-use crate::consumer::Assignment;
+use crate::modern::Assignment;
 
 /// Maximum number of balancing passes over all topics. Overlapping subscriptions can take many
 /// passes with diminishing returns.

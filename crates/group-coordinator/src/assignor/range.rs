@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use ottla_wire::Uuid;
 
 use super::{GroupSpec, Subscriber};
-use crate::consumer::Assignment;
+use crate::modern::Assignment;
 
 /// Progress of one topic's assignment.
 struct Shares {

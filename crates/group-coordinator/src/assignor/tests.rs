@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_wire::Uuid;
 
 use super::{Assignor, GroupSpec, Subscriber};
-use crate::consumer::Assignment;
+use crate::modern::Assignment;
 
 fn id(topic: u8) -> Uuid {
     Uuid::from_halves(0, u64::from(topic))

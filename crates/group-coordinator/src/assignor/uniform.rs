@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::{GroupSpec, Subscriber};
-use crate::consumer::Assignment;
+use crate::modern::Assignment;
 
 /// The partition quotas that remain to be allocated.
 struct Quotas {

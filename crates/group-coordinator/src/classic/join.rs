@@ -64,7 +64,7 @@ impl GroupCoordinator {
                 self.join_classic_group(waiting, caller, request, group.clone(), now)
             }
             Some(group) => {
-                let tombstones = self.group_tombstones(group, now);
+                let tombstones = self.group_tombstones(group);
                 self.join_new_group(waiting, caller, request, tombstones, now)
             }
             None => self.join_new_group(waiting, caller, request, Vec::new(), now),

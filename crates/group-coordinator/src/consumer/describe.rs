@@ -9,9 +9,10 @@ use ottla_wire::messages::consumer_group_describe_response::{
 };
 use ottla_wire::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 
-use super::state::{Assignment, ConsumerGroup, Member};
+use super::state::{ConsumerGroup, Member};
 use crate::coordinator::GroupCoordinator;
-use crate::group::{Group, Metadata};
+use crate::group::Metadata;
+use crate::modern::Assignment;
 use crate::request::Response;
 
 const CLASSIC_MEMBER: i8 = 0;
@@ -23,12 +24,9 @@ impl GroupCoordinator {
         token: Token,
         request: &ConsumerGroupDescribeRequest,
     ) -> Decision<Self> {
-        let groups = request.group_ids.iter().map(|group_id| match self.group(group_id) {
-            Some(Group::Consumer(group)) => self.describe_consumer_group(group),
-            Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) => {
-                not_found(group_id, format!("Group {group_id} is not a consumer group."))
-            }
-            None => not_found(group_id, format!("Group {group_id} not found.")),
+        let groups = request.group_ids.iter().map(|group_id| match self.modern_group(group_id) {
+            Ok(group) => self.describe_consumer_group(group),
+            Err(refusal) => not_found(group_id, refusal.message),
         });
         let groups = groups.collect();
         let response =
@@ -41,8 +39,8 @@ impl GroupCoordinator {
         DescribedGroup {
             group_id: group.id.clone(),
             group_state: group.state().name().to_owned(),
-            group_epoch: group.epoch,
-            assignment_epoch: group.target_epoch,
+            group_epoch: group.epoch.0,
+            assignment_epoch: group.target_epoch.0,
             assignor_name: group.preferred_assignor().unwrap_or(default).to_owned(),
             members: group
                 .members
@@ -72,11 +70,11 @@ impl ConsumerGroup {
             member_id: member.id.clone(),
             instance_id: member.instance_id.clone(),
             rack_id: member.rack_id.clone(),
-            member_epoch: member.epoch,
+            member_epoch: member.epoch.0,
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
-            subscribed_topic_names: member.topics.iter().cloned().collect(),
-            subscribed_topic_regex: member.regex.clone(),
+            subscribed_topic_names: member.details.topics.iter().cloned().collect(),
+            subscribed_topic_regex: member.details.regex.clone(),
             assignment: named(&owned, metadata),
             target_assignment: named(&self.target_of(&member.id), metadata),
             member_type: if uses_classic { CLASSIC_MEMBER } else { CONSUMER_MEMBER },

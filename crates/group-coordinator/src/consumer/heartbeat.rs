@@ -6,8 +6,6 @@
 //!
 //! Version 1 adds regular expressions (KIP-1043) and client-generated member IDs.
 
-use std::sync::Arc;
-
 use ottla_state_machine::{Decision, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions as Claimed;
@@ -15,14 +13,11 @@ use ottla_wire::messages::consumer_group_heartbeat_response::{Assignment, TopicP
 use ottla_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::draft::Draft;
-use super::heartbeat_interval::interval_ms;
-use super::refusal::Refusal;
-use super::state::ConsumerGroup;
-use super::state::{LEAVE, LEAVE_STATIC, Member};
+use super::state::{Consumer, ConsumerGroup, Draft, Member};
 use crate::config::ConsumerConfig;
 use crate::coordinator::GroupCoordinator;
 use crate::group::{CauseKind, Group};
+use crate::modern::{GroupEpoch, Refusal, interval_ms};
 use crate::request::{Caller, Response};
 
 /// First version in which clients generate their own member IDs.
@@ -36,11 +31,13 @@ impl GroupCoordinator {
         request: &ConsumerGroupHeartbeatRequest,
         now: MonotonicMillis,
     ) -> Decision<Self> {
-        let decided = match request.member_epoch {
-            LEAVE | LEAVE_STATIC => self.leave_consumer_group(token, request, now),
+        let decided = match GroupEpoch(request.member_epoch) {
+            GroupEpoch::LEAVE | GroupEpoch::LEAVE_STATIC => {
+                self.leave_consumer_group(token, request, now)
+            }
             _ => self.heartbeat_consumer_group(token, caller, request, now),
         };
-        decided.unwrap_or_else(|refusal| Decision::answer(token, refusal.into_heartbeat()))
+        decided.unwrap_or_else(|refusal| Decision::answer(token, refused(refusal)))
     }
 
     fn heartbeat_consumer_group(
@@ -63,17 +60,17 @@ impl GroupCoordinator {
         request: &ConsumerGroupHeartbeatRequest,
         now: MonotonicMillis,
     ) -> Result<Draft<'_>, Refusal> {
-        let joins = request.member_epoch == 0;
+        let joins = GroupEpoch(request.member_epoch) == GroupEpoch::JOIN;
         match self.group(&request.group_id) {
             Some(Group::Consumer(group)) => Ok(Draft::new(self, now, group.clone())),
             Some(Group::Classic(group)) if joins => self.upgrade(group, now),
             Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) => {
-                Err(Refusal::not_a_consumer_group(&request.group_id))
+                Err(Refusal::wrong_type::<Consumer>(&request.group_id))
             }
             None if joins => {
                 Ok(Draft::new(self, now, ConsumerGroup::new(request.group_id.clone())))
             }
-            None => Err(Refusal::group_not_found(&request.group_id)),
+            None => Err(Refusal::not_found("Consumer group", &request.group_id)),
         }
     }
 }
@@ -89,8 +86,10 @@ pub(crate) fn validate_heartbeat(
 ) -> Result<(), Refusal> {
     let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
     let is_blank = |text: &Option<String>| text.as_ref().is_some_and(|text| text.trim().is_empty());
-    let epoch = request.member_epoch;
-    let needs_id = api_version >= FIRST_VERSION_WITH_OWN_MEMBER_ID || epoch > 0 || epoch == LEAVE;
+    let epoch = GroupEpoch(request.member_epoch);
+    let needs_id = api_version >= FIRST_VERSION_WITH_OWN_MEMBER_ID
+        || epoch > GroupEpoch::JOIN
+        || epoch == GroupEpoch::LEAVE;
     if needs_id && request.member_id.trim().is_empty() {
         return invalid("MemberId can't be empty.");
     }
@@ -103,11 +102,11 @@ pub(crate) fn validate_heartbeat(
     if is_blank(&request.rack_id) {
         return invalid("RackId can't be empty.");
     }
-    if epoch == 0 {
+    if epoch == GroupEpoch::JOIN {
         validate_join(request)?;
-    } else if epoch == LEAVE_STATIC && request.instance_id.is_none() {
+    } else if epoch == GroupEpoch::LEAVE_STATIC && request.instance_id.is_none() {
         return invalid("InstanceId can't be null.");
-    } else if epoch < LEAVE_STATIC {
+    } else if epoch < GroupEpoch::LEAVE_STATIC {
         return invalid("MemberEpoch is invalid.");
     }
     let offered = |name: &String| config.assignors.iter().any(|assignor| assignor.name() == name);
@@ -147,18 +146,23 @@ impl Draft<'_> {
         caller: &Caller,
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
-        self.check_room(&request.member_id)?;
+        self.group.check_room(&request.member_id, self.config.consumer.max_size)?;
         let member_id = if request.member_id.is_empty() {
             random_member_id(caller)
         } else {
             request.member_id.clone()
         };
-        let before = self.find_member(&member_id, request)?;
+        let epoch = GroupEpoch(request.member_epoch);
+        let claimed = request.topic_partitions.as_deref();
+        let before =
+            self.find_member(&member_id, request.instance_id.as_deref(), epoch, |member| {
+                claimed.is_some_and(|claimed| is_within(claimed, member))
+            })?;
         let mut updated = before.clone();
         update(&mut updated, caller, request);
         let joins = !self.group.members.contains_key(&member_id);
         let assignor_before = self.assignor();
-        self.group.soft.visible_topics = caller.visible_topics.clone();
+        self.group.soft.details.visible_topics = caller.visible_topics.clone();
         let subscription = self.subscribe(&before, &updated)?;
         if joins || subscription.has_changed {
             let kind = if joins { CauseKind::MemberJoined } else { CauseKind::SubscriptionChanged };
@@ -167,29 +171,22 @@ impl Draft<'_> {
         let has_new_assignor = self.assignor() != assignor_before;
         if has_new_assignor && !subscription.bumps_epoch {
             let reason = "most members now prefer a different assignor";
-            self.causes.push(CauseKind::AssignorChanged.without_member(reason));
+            self.note(CauseKind::AssignorChanged, reason);
         }
         let bumps_epoch = subscription.bumps_epoch || has_new_assignor;
         if bumps_epoch || self.is_metadata_stale() {
             self.update_metadata(bumps_epoch);
         }
         self.update_target();
-        let claimed = request.topic_partitions.as_deref();
         let member = self.reconcile(&member_id, subscription.has_changed, claimed)?;
-        let settings = self.settings();
-        let deadline = self.after(settings.session_timeout_ms);
-        self.group.soft.set(&member_id, |timers| {
-            timers.session = Some(deadline);
-            timers.join = None;
-            timers.sync = None;
-        });
-        let is_full_request = request.member_epoch == 0 || is_full(request);
+        self.renew_session(&member_id);
+        let is_full_request = epoch == GroupEpoch::JOIN || is_full(request);
         let assignment =
             (is_full_request || before.assigned != member.assigned).then(|| assignment_of(&member));
         Ok(ConsumerGroupHeartbeatResponse {
             member_id: Some(member_id),
-            member_epoch: member.epoch,
-            heartbeat_interval_ms: self.interval_ms(settings.heartbeat_interval_ms),
+            member_epoch: member.epoch.0,
+            heartbeat_interval_ms: self.interval_ms(self.settings().heartbeat_interval_ms),
             assignment,
             ..ConsumerGroupHeartbeatResponse::default()
         })
@@ -198,106 +195,27 @@ impl Draft<'_> {
     fn interval_ms(&mut self, regular_ms: i32) -> i32 {
         // Classic members heartbeat at their own interval, so faster heartbeats from the other
         // members would not shorten the rebalance.
-        let hastens = self.group.classic_members == 0 && self.is_rebalancing();
+        let hastens = self.group.details.classic_members == 0 && self.is_rebalancing();
         let rebalancing_for =
             hastens.then(|| self.wall_time.saturating_sub(self.group.target_since));
         interval_ms(regular_ms, self.group.members.len(), rebalancing_for)
-    }
-
-    pub(super) fn check_room(&self, member_id: &str) -> Result<(), Refusal> {
-        let max = self.config.consumer.max_size;
-        let members_max = usize::try_from(max).unwrap_or(0);
-        let is_known = self.group.members.contains_key(member_id);
-        if is_known || self.group.members.len() < members_max {
-            return Ok(());
-        }
-        let message =
-            format!("The consumer group has reached its maximum capacity of {max} members.");
-        Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message))
-    }
-
-    /// Returns the member's state before this heartbeat, or a new member if it is joining.
-    fn find_member(
-        &mut self,
-        member_id: &str,
-        request: &ConsumerGroupHeartbeatRequest,
-    ) -> Result<Member, Refusal> {
-        let joins = request.member_epoch == 0;
-        let Some(instance_id) = request.instance_id.as_deref() else {
-            let member = match self.member(member_id) {
-                Some(member) => Arc::unwrap_or_clone(member),
-                None if joins => Member::new(member_id.to_owned()),
-                None => return Err(Refusal::unknown_member(&self.group.id, member_id)),
-            };
-            check_epoch(&member, request)?;
-            return Ok(member);
-        };
-        if joins {
-            return self.join_static(member_id, instance_id);
-        }
-        let member = self.known_static(member_id, instance_id)?;
-        check_epoch(&member, request)?;
-        Ok(Arc::unwrap_or_clone(member))
-    }
-
-    fn join_static(&mut self, member_id: &str, instance_id: &str) -> Result<Member, Refusal> {
-        let Some(known) = self.group.static_member(instance_id).cloned() else {
-            let member = self.member(member_id).map(Arc::unwrap_or_clone);
-            return Ok(member.unwrap_or_else(|| Member::new(member_id.to_owned())));
-        };
-        if !known.uses_classic_protocol() && known.epoch != LEAVE_STATIC {
-            let message = format!(
-                "Static member {member_id} with instance id {instance_id} cannot join the group because the \
-                 instance id is owned by {} member.",
-                known.id
-            );
-            return Err(Refusal::new(ErrorCode::UnreleasedInstanceId, message));
-        }
-        Ok(self.replace_static(&known, member_id))
     }
 }
 
 /// Copies the fields that are set in the request and leaves the others unchanged.
 fn update(member: &mut Member, caller: &Caller, request: &ConsumerGroupHeartbeatRequest) {
-    if let Some(instance_id) = &request.instance_id {
-        member.instance_id = Some(instance_id.clone());
-    }
-    if let Some(rack_id) = &request.rack_id {
-        member.rack_id = Some(rack_id.clone());
-    }
-    if request.rebalance_timeout_ms != -1 {
-        member.rebalance_timeout_ms = request.rebalance_timeout_ms;
-    }
+    member.update_client(caller, request.instance_id.as_deref(), request.rack_id.as_deref());
+    member.update_rebalance_timeout(request.rebalance_timeout_ms);
     if let Some(assignor) = &request.server_assignor {
-        member.assignor = Some(assignor.clone());
+        member.details.assignor = Some(assignor.clone());
     }
     if let Some(topics) = &request.subscribed_topic_names {
-        member.topics = topics.iter().cloned().collect();
+        member.details.topics = topics.iter().cloned().collect();
     }
     if let Some(regex) = &request.subscribed_topic_regex {
-        member.regex = Some(regex.clone());
+        member.details.regex = Some(regex.clone());
     }
-    member.client_id.clone_from(&caller.client_id);
-    member.client_host.clone_from(&caller.client_host);
-    member.classic = None;
-}
-
-/// Validates the member epoch. The previous epoch is also accepted if the member merely missed the
-/// response with the new epoch.
-fn check_epoch(member: &Member, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
-    let received = request.member_epoch;
-    let known = member.epoch;
-    let is_lost_response = received == member.previous_epoch
-        && request.topic_partitions.as_ref().is_some_and(|claimed| is_within(claimed, member));
-    if received == 0 || received == known || received < known && is_lost_response {
-        return Ok(());
-    }
-    let order = if received > known { "greater" } else { "smaller" };
-    let message = format!(
-        "The consumer group member has a {order} member epoch ({received}) than the one known by the group \
-         coordinator ({known}). The member must abandon all its partitions and rejoin."
-    );
-    Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))
+    member.details.classic = None;
 }
 
 fn is_within(claimed: &[Claimed], member: &Member) -> bool {
@@ -327,4 +245,12 @@ fn assignment_of(member: &Member) -> Assignment {
 /// Generates a random member ID.
 pub(super) fn random_member_id(caller: &Caller) -> String {
     Uuid::from_random(caller.random.to_be_bytes()).to_string()
+}
+
+pub(crate) fn refused(refusal: Refusal) -> Response {
+    Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse {
+        error_code: refusal.code.code(),
+        error_message: Some(refusal.message),
+        ..ConsumerGroupHeartbeatResponse::default()
+    })
 }

@@ -13,12 +13,12 @@ use std::collections::BTreeSet;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::refusal::Refusal;
-use super::state::{Assignment, Member, MemberState, Owned};
+use super::state::{Member, Owned};
+use crate::modern::{Assignment, GroupEpoch, MemberState, Refusal};
 
 /// Input for the reconciliation of one member.
 pub(super) struct Reconciliation<'a, IsTaken> {
-    pub(super) target_epoch: i32,
+    pub(super) target_epoch: GroupEpoch,
     pub(super) target: &'a Assignment,
     pub(super) subscribed: &'a BTreeSet<Uuid>,
     pub(super) has_subscription_changed: bool,
@@ -90,7 +90,7 @@ impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
         next
     }
 
-    fn next_step(&self, member: &Member, epoch: i32) -> Member {
+    fn next_step(&self, member: &Member, epoch: GroupEpoch) -> Member {
         let mut kept = Owned::new();
         let mut revoked = Owned::new();
         for (topic, partitions) in &member.assigned {

@@ -11,11 +11,9 @@ use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 use regex::Regex;
 
-use super::draft::Draft;
-use super::refusal::Refusal;
-use super::state::Member;
-use super::state::{ConsumerGroup, Resolved};
+use super::state::{ConsumerGroup, Draft, Member, Resolved};
 use crate::group::CauseKind;
+use crate::modern::Refusal;
 
 /// Minimum interval between two resolutions of a group's regular expressions.
 const RESOLVE_PAUSE_MS: Millis = 10_000;
@@ -37,14 +35,12 @@ impl Draft<'_> {
         updated: &Member,
     ) -> Result<Subscription, Refusal> {
         let group = self.group.clone();
-        if updated != before || !group.members.contains_key(&updated.id) {
-            self.write_member(updated);
-        }
-        let have_topics_changed = updated.topics != before.topics;
+        self.update_member(before, updated);
+        let have_topics_changed = updated.details.topics != before.details.topics;
         let mut subscription =
             Subscription { has_changed: have_topics_changed, bumps_epoch: have_topics_changed };
         let has_new_regex = self.change_regex(&group, before, updated, &mut subscription)?;
-        if has_new_regex || !group.regexes.is_empty() {
+        if has_new_regex || !group.details.regexes.is_empty() {
             self.plan_resolution(has_new_regex);
         }
         Ok(subscription)
@@ -59,31 +55,35 @@ impl Draft<'_> {
         updated: &Member,
         subscription: &mut Subscription,
     ) -> Result<bool, Refusal> {
-        if before.regex == updated.regex {
+        if before.details.regex == updated.details.regex {
             return Ok(false);
         }
         subscription.has_changed = true;
-        if let Some(old) = before.regex()
-            && self.group.regex_subscribers(old) == 0
-        {
-            self.forget_regex(old);
+        if let Some(old) = before.regex() {
+            self.forget_regex_if_unused(old);
         }
         match updated.regex() {
             Some(new) if group.regex_subscribers(new) == 0 => {
                 compile(new)?;
                 return Ok(true);
             }
-            Some(new) => subscription.bumps_epoch |= group.resolved.contains_key(new),
+            Some(new) => subscription.bumps_epoch |= group.details.resolved.contains_key(new),
             None => subscription.bumps_epoch |= before.regex().is_some(),
         }
         Ok(false)
     }
 
+    pub(super) fn forget_regex_if_unused(&mut self, regex: &str) {
+        if self.group.regex_subscribers(regex) == 0 {
+            self.write(self.group.regex_record(regex, None));
+        }
+    }
+
     fn plan_resolution(&mut self, has_new_regex: bool) {
-        if self.group.soft.resolve_at.is_some() {
+        if self.group.soft.scheduled_at.is_some() {
             return;
         }
-        let last = self.group.resolved.values().next();
+        let last = self.group.details.resolved.values().next();
         let (resolved_at, version) =
             last.map_or((Millis::MIN, 0), |last| (last.resolved_at, last.version));
         // The last resolution can be in the future if the wall clock was set back.
@@ -93,35 +93,34 @@ impl Draft<'_> {
         }
         let refresh_ms = Millis::from(self.config.consumer.regex_refresh_interval_ms);
         let is_due = has_new_regex
-            || self.group.regexes.len() != self.group.resolved.len()
+            || self.group.details.regexes.len() != self.group.details.resolved.len()
             || version < self.metadata.topics_created()
             || !(0..=refresh_ms).contains(&elapsed_ms);
-        if is_due && !self.group.regexes.is_empty() {
-            self.group.soft.resolve_by(self.now);
+        if is_due && !self.group.details.regexes.is_empty() {
+            self.group.soft.schedule(self.now);
         }
     }
 
     /// Resolves all of the group's regular expressions against the cluster's topics.
     pub(super) fn resolve(&mut self) {
-        self.group.soft.resolve_at = None;
-        let regexes: Vec<String> = self.group.regexes.keys().cloned().collect();
+        let regexes: Vec<String> = self.group.details.regexes.keys().cloned().collect();
         let mut have_changed = false;
         for (regex, topics) in self.matches(regexes) {
-            let known = self.group.resolved.get(&regex);
+            let known = self.group.details.resolved.get(&regex);
             have_changed |= match known {
                 Some(known) => known.topics != topics,
                 None => !topics.is_empty(),
             };
             let resolved =
                 Resolved { topics, version: self.metadata.version(), resolved_at: self.wall_time };
-            self.write_regex(&regex, &resolved);
+            self.write(self.group.regex_record(&regex, Some(resolved)));
         }
-        let hash = self.metadata.hash_of(&self.group.subscribed_topics());
+        let hash = self.topics_hash();
         if have_changed || hash != self.group.metadata_hash {
             let reason = "regular expressions now match different topics";
-            self.causes.push(CauseKind::TopicsChanged.without_member(reason));
-            self.write_epoch(self.group.epoch.saturating_add(1), hash);
-            self.group.soft.compared = Some((self.metadata.version(), self.group.epoch));
+            self.note(CauseKind::TopicsChanged, reason);
+            self.write_epoch(self.group.epoch.next(), hash);
+            self.mark_metadata_checked();
         }
     }
 
@@ -131,7 +130,7 @@ impl Draft<'_> {
             // by a newer version. Such an expression matches no topics.
             let Ok(compiled) = compile(&regex) else { return (regex, BTreeSet::new()) };
             let names = self.metadata.topic_names().filter(|name| compiled.is_match(name));
-            let visible = names.filter(|name| self.group.soft.visible_topics.has(name));
+            let visible = names.filter(|name| self.group.soft.details.visible_topics.has(name));
             (regex, visible.map(str::to_owned).collect())
         };
         regexes.into_iter().map(match_all).collect()

@@ -4,66 +4,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_state_machine::Millis;
 use ottla_wire::Uuid;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 
-use super::draft::Draft;
 use super::reconcile::Reconciliation;
-use super::refusal::Refusal;
-use super::state::{Assignment, Member, MemberState};
+use super::state::{Draft, Member};
 use crate::assignor::{Assignor, GroupSpec, Subscriber};
-use crate::group::CauseKind;
+use crate::modern::Refusal;
 
 impl Draft<'_> {
-    /// Returns true if topics may have changed since the group last checked them.
-    pub(super) fn is_metadata_stale(&self) -> bool {
-        let topics_changed = self.metadata.topics_changed();
-        self.group
-            .soft
-            .compared
-            .is_none_or(|(version, epoch)| version < topics_changed || self.group.epoch < epoch)
-    }
-
-    /// Bumps the group epoch if `must` is set or the subscribed topics have changed since the last
-    /// bump.
-    pub(super) fn update_metadata(&mut self, must: bool) {
-        let hash = self.metadata.hash_of(&self.group.subscribed_topics());
-        if !must && hash != self.group.metadata_hash {
-            let reason = "topics were created or deleted, or partitions were added";
-            self.causes.push(CauseKind::TopicsChanged.without_member(reason));
-        }
-        if must || hash != self.group.metadata_hash {
-            self.write_epoch(self.group.epoch.saturating_add(1), hash);
-        }
-        self.group.soft.compared = Some((self.metadata.version(), self.group.epoch));
-        if self.group.has_partition_metadata {
-            self.forget_partition_metadata();
+    /// Updates the group epoch, and deletes the obsolete partition metadata record if there is one.
+    pub(super) fn update_metadata(&mut self, force: bool) {
+        self.update_epoch(force);
+        if self.group.details.has_partition_metadata {
+            self.write(self.group.partition_metadata_tombstone());
         }
     }
 
-    /// Computes a new target assignment if the group has a new epoch and
-    /// `group.consumer.assignment.interval.ms` has elapsed since the last assignment.
     pub(super) fn update_target(&mut self) {
-        if self.group.target_epoch >= self.group.epoch || !self.may_assign() {
-            return;
-        }
-        let spec = self.group_spec();
-        for (member_id, target) in self.assignor().assign(&spec) {
-            let known = self.group.target.get(&member_id);
-            if known.is_none_or(|known| **known != target) {
-                self.write_target(&member_id, &target);
-            }
-        }
-        self.write_target_epoch(self.group.epoch, self.wall_time);
-    }
-
-    fn may_assign(&self) -> bool {
-        let interval_ms = Millis::from(self.settings().assignment_interval_ms);
-        let since = self.group.target_since;
-        // Zero means there is no assignment. A future timestamp means that the wall clock was set
-        // back.
-        since == 0 || !(0..interval_ms).contains(&self.wall_time.saturating_sub(since))
+        self.update_target_with(|draft| draft.assignor().assign(&draft.group_spec()));
     }
 
     /// Returns the assignor that most members prefer, or the default.
@@ -108,9 +67,7 @@ impl Draft<'_> {
         has_subscription_changed: bool,
         claimed: Option<&[TopicPartitions]>,
     ) -> Result<Arc<Member>, Refusal> {
-        let Some(member) = self.member(member_id) else {
-            return Err(Refusal::unknown_member(&self.group.id, member_id));
-        };
+        let member = Arc::clone(self.group.known_member(member_id, None)?);
         if !has_subscription_changed && member.is_reconciled_to(self.group.target_epoch) {
             return Ok(member);
         }
@@ -125,29 +82,7 @@ impl Draft<'_> {
             is_taken: |topic, partition| self.group.is_taken(topic, partition, member_id),
         };
         let next = reconciliation.of(&member)?;
-        if next == *member {
-            return Ok(member);
-        }
-        self.write_current(&next);
-        if !next.uses_classic_protocol() {
-            self.time_revocation(&next);
-        }
+        self.update_current(&member, &next);
         Ok(Arc::new(next))
-    }
-
-    /// Starts or clears the revocation timer. A member must revoke partitions within its rebalance
-    /// timeout.
-    fn time_revocation(&mut self, member: &Member) {
-        let deadline = self.after(member.rebalance_timeout_ms);
-        let revocation = match member.state {
-            MemberState::Unrevoked => Some((deadline, member.epoch)),
-            _ => None,
-        };
-        self.group.soft.set(&member.id, |timers| timers.revocation = revocation);
-    }
-
-    /// Returns a member's target assignment, which is empty if it has none.
-    pub(super) fn target_of(&self, member_id: &str) -> Arc<Assignment> {
-        self.group.target_of(member_id)
     }
 }

@@ -39,7 +39,7 @@ impl GroupCoordinator {
                 Some(group) if !group.is_empty() => ErrorCode::NonEmptyGroup,
                 Some(group) => {
                     decision.records.extend(self.offsets().tombstones_of(group_id));
-                    decision.records.extend(self.group_tombstones(group, now));
+                    decision.records.extend(self.group_tombstones(group));
                     decision.touches.push(Touch::forget_history(group_id));
                     ErrorCode::None
                 }
@@ -56,15 +56,15 @@ impl GroupCoordinator {
 
     /// Returns the tombstones for a group that has no members or offsets. They also delete any
     /// streams group that it shadows, which would otherwise reappear with stale members.
-    pub(crate) fn group_tombstones(&self, group: &Group, now: MonotonicMillis) -> Vec<Record> {
+    pub(crate) fn group_tombstones(&self, group: &Group) -> Vec<Record> {
         let mut tombstones = match group {
             Group::Classic(group) => vec![Record::group_tombstone(&group.id)],
-            Group::Consumer(group) => group.tombstones(self, now),
-            Group::Share(group) => self.share_group_tombstones(group, now),
-            Group::Streams(group) => group.tombstones(self, now),
+            Group::Consumer(group) => group.tombstones(),
+            Group::Share(group) => group.tombstones(),
+            Group::Streams(group) => group.tombstones(),
         };
         if let Some(Group::Streams(hidden)) = self.hidden(group.id()) {
-            tombstones.extend(hidden.tombstones(self, now));
+            tombstones.extend(hidden.tombstones());
         }
         tombstones
     }

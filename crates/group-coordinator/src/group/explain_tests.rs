@@ -45,7 +45,7 @@ fn leave(member_id: &str, reason: &str) -> LeaveGroupRequest {
 fn classic_rebalances_are_explained_by_their_causes() {
     let (mut harness, members) = Harness::stable(2);
     let joined = words(&["member-joined", "member-joined"]);
-    let took = harness.now - BEGIN;
+    let took = harness.now.0 - BEGIN;
     assert!(took >= 3_000, "the first rebalance waits for others: {took}");
     assert_eq!(rebalances(&mut harness), [(1, took, 2, joined)]);
     harness.leave(leave(&members[1], "it is closed"));
@@ -77,7 +77,7 @@ fn history_is_dropped_with_its_group_or_coordinator() {
     let (mut harness, members) = Harness::stable(1);
     assert_eq!(explained(&mut harness).known_since_ms, BEGIN);
     harness.reload();
-    let now = harness.now;
+    let now = harness.now.0;
     let explanation = explained(&mut harness);
     assert_eq!((explanation.known_since_ms, explanation.rebalances), (now, Vec::new()));
     harness.leave(leave(&members[0], ""));
@@ -179,8 +179,8 @@ fn explained_expiry_is_when_the_offset_is_removed() {
     let mut harness = Harness::new(Config { offsets_retention_minutes: 60, ..Config::default() });
     harness.commit("", -1, 5);
     let alone = offset(&mut harness);
-    assert_eq!((alone.offset, alone.committed_at_ms), (5, harness.now));
-    assert_eq!(alone.expires_at_ms, harness.now + HOUR_MS);
+    assert_eq!((alone.offset, alone.committed_at_ms), (5, harness.now.0));
+    assert_eq!(alone.expires_at_ms, harness.now.0 + HOUR_MS);
     let (member_id, join) = harness.join_new();
     harness.await_answer(join);
     assert_eq!(harness.joined(join).generation_id, 1);
@@ -189,10 +189,10 @@ fn explained_expiry_is_when_the_offset_is_removed() {
     assert_eq!(offset(&mut harness).expires_at_ms, -1, "a member subscribes to it");
     harness.leave(leave(&member_id, ""));
     let expires_at = offset(&mut harness).expires_at_ms;
-    assert_eq!(expires_at, harness.now + HOUR_MS, "the group is empty");
+    assert_eq!(expires_at, harness.now.0 + HOUR_MS, "the group is empty");
     // The scan for expired offsets runs every ten minutes.
     let until = |at: i64, now: i64| i32::try_from(at - now).expect("an hour");
-    let wait = until(expires_at, harness.now) - 1;
+    let wait = until(expires_at, harness.now.0) - 1;
     harness.pass(wait);
     assert_eq!(harness.committed().len(), 1);
     harness.pass(600_000);
@@ -201,7 +201,7 @@ fn explained_expiry_is_when_the_offset_is_removed() {
     let mut request = commit_request("", -1, "topic", 5);
     request.retention_time_ms = 1_000;
     harness.call(4, Body::OffsetCommit(request));
-    assert_eq!(offset(&mut harness).expires_at_ms, harness.now + 1_000);
+    assert_eq!(offset(&mut harness).expires_at_ms, harness.now.0 + 1_000);
 }
 
 #[test]

@@ -6,7 +6,8 @@ use ottla_wire::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
 use ottla_wire::{ErrorCode, Uuid};
 
 use crate::classic::{self, ClassicGroup};
-use crate::consumer::{self, Committer, ConsumerGroup};
+use crate::consumer::{self, ConsumerGroup};
+use crate::modern::{self, Committer, GroupEpoch};
 use crate::request::Response;
 use crate::share::{self, ShareGroup};
 use crate::streams::{self, StreamsGroup};
@@ -57,14 +58,14 @@ pub(crate) struct Permit<'a> {
     /// Classic member whose session the commit renews.
     pub(crate) session: Option<&'a classic::Member>,
     /// An additional check to run on each partition.
-    pub(crate) older_epoch: Option<OlderEpoch>,
+    pub(crate) older_epoch: Option<OlderEpoch<'a>>,
 }
 
 /// A commit with an older member epoch.
 #[derive(Debug)]
-pub(crate) enum OlderEpoch {
-    Consumer(consumer::OlderEpoch),
-    Streams(streams::OlderEpoch),
+pub(crate) enum OlderEpoch<'a> {
+    Consumer(modern::OlderEpoch<consumer::ConsumerDetails>),
+    Streams(&'a StreamsGroup, modern::OlderEpoch<streams::StreamsDetails>),
 }
 
 impl Permit<'_> {
@@ -78,8 +79,12 @@ impl Permit<'_> {
     ) -> Result<(), ErrorCode> {
         match &self.older_epoch {
             None => Ok(()),
-            Some(OlderEpoch::Consumer(older)) => older.check(topic_id, partition),
-            Some(OlderEpoch::Streams(older)) => older.check(topic, partition),
+            Some(OlderEpoch::Consumer(older)) => {
+                older.check(|member| member.assignment_epoch(topic_id?, partition))
+            }
+            Some(OlderEpoch::Streams(group, older)) => {
+                older.check(|member| member.assignment_epoch(&group.task_of(topic, partition)?))
+            }
         }
     }
 }
@@ -135,9 +140,9 @@ impl Group {
     pub(crate) fn wake_at(&self) -> Option<MonotonicMillis> {
         match self {
             Self::Classic(group) => group.wake_at(),
-            Self::Consumer(group) => group.wake_at(),
-            Self::Share(group) => group.wake_at(),
-            Self::Streams(group) => group.wake_at(),
+            Self::Consumer(group) => group.soft.wake_at(),
+            Self::Share(group) => group.soft.wake_at(),
+            Self::Streams(group) => group.soft.wake_at(),
         }
     }
 
@@ -164,7 +169,7 @@ impl Group {
         let committer = Committer {
             member_id: &request.member_id,
             instance_id: request.group_instance_id.as_deref(),
-            epoch: request.generation_id_or_member_epoch,
+            epoch: GroupEpoch(request.generation_id_or_member_epoch),
         };
         match self {
             Self::Classic(group) => {
@@ -178,7 +183,8 @@ impl Group {
             Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
             Self::Streams(group) => {
                 let older_epoch = group.validate_commit(committer, Some(api_version))?;
-                Ok(Permit { session: None, older_epoch: older_epoch.map(OlderEpoch::Streams) })
+                let older_epoch = older_epoch.map(|older| OlderEpoch::Streams(group, older));
+                Ok(Permit { session: None, older_epoch })
             }
         }
     }
@@ -194,7 +200,7 @@ impl Group {
         let committer = Committer {
             member_id: &request.member_id,
             instance_id: request.group_instance_id.as_deref(),
-            epoch: request.generation_id_or_member_epoch,
+            epoch: GroupEpoch(request.generation_id_or_member_epoch),
         };
         match self {
             Self::Classic(group) => {
@@ -208,7 +214,8 @@ impl Group {
             Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
             Self::Streams(group) => {
                 let older_epoch = group.validate_commit(committer, None)?;
-                Ok(Permit { session: None, older_epoch: older_epoch.map(OlderEpoch::Streams) })
+                let older_epoch = older_epoch.map(|older| OlderEpoch::Streams(group, older));
+                Ok(Permit { session: None, older_epoch })
             }
         }
     }
@@ -220,11 +227,15 @@ impl Group {
     pub(crate) fn validate_fetch(
         &self,
         member_id: Option<&str>,
-        epoch: i32,
+        epoch: GroupEpoch,
     ) -> Result<(), ErrorCode> {
         match self {
             // A share group has no committed offsets, so any client gets an empty result.
             Self::Classic(_) | Self::Share(_) => Ok(()),
+            // Kafka fails on an epoch without a member ID.
+            Self::Consumer(_) if member_id.is_none() && epoch.is_valid() => {
+                Err(ErrorCode::UnknownServerError)
+            }
             Self::Consumer(group) => group.validate_fetch(member_id, epoch),
             Self::Streams(group) => group.validate_fetch(member_id, epoch),
         }

@@ -8,8 +8,6 @@ use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};
 use ottla_wire::Uuid;
 use twox_hash::xxhash3_64::Hasher;
 
-use crate::config::{Config, ConsumerConfig};
-
 /// The first byte of a topic's hash input, which identifies the hash format.
 const HASH_MAGIC: u8 = 0;
 
@@ -29,6 +27,12 @@ pub(crate) struct GroupSettings {
     pub(crate) session_timeout_ms: i32,
     pub(crate) heartbeat_interval_ms: i32,
     pub(crate) assignment_interval_ms: i32,
+}
+
+impl AsRef<Self> for GroupSettings {
+    fn as_ref(&self) -> &Self {
+        self
+    }
 }
 
 impl Metadata {
@@ -99,31 +103,9 @@ impl Metadata {
         values.next().and_then(|value| value.trim().parse().ok()).unwrap_or(default)
     }
 
-    /// Returns a consumer group's effective configuration: its overrides, falling back to the
-    /// broker defaults.
-    pub(crate) fn settings_of(&self, group_id: &str, config: &ConsumerConfig) -> GroupSettings {
-        let defaults = GroupSettings {
-            session_timeout_ms: config.session_timeout_ms,
-            heartbeat_interval_ms: config.heartbeat_interval_ms,
-            assignment_interval_ms: config.assignment_interval_ms,
-        };
-        self.settings("consumer", group_id, config.broker_id, defaults)
-    }
-
-    /// Like [`Metadata::settings_of`], but for a share group.
-    pub(crate) fn share_settings_of(&self, group_id: &str, config: &Config) -> GroupSettings {
-        let share = &config.share;
-        let defaults = GroupSettings {
-            session_timeout_ms: share.session_timeout_ms,
-            heartbeat_interval_ms: share.heartbeat_interval_ms,
-            assignment_interval_ms: share.assignment_interval_ms,
-        };
-        self.settings("share", group_id, config.consumer.broker_id, defaults)
-    }
-
     /// Resolves settings in order of precedence: group override, per-broker value, cluster-wide
     /// value, then `defaults`.
-    fn settings(
+    pub(crate) fn settings(
         &self,
         protocol: &str,
         group_id: &str,

@@ -3,12 +3,9 @@
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{HeartbeatResponse, OffsetDeleteResponse};
 
-use crate::classic;
 use crate::config::Config;
-use crate::consumer;
 use crate::request::{Body, Request, Response};
-use crate::share;
-use crate::streams;
+use crate::{classic, consumer, share, streams};
 
 impl Request {
     /// Returns an error response if the request is invalid regardless of the group's state.
@@ -39,7 +36,7 @@ impl Request {
             Body::ConsumerGroupHeartbeat(request) => {
                 let valid =
                     consumer::validate_heartbeat(&config.consumer, caller.api_version, request);
-                Some(valid.err()?.into_heartbeat())
+                Some(consumer::refused(valid.err()?))
             }
             Body::ShareGroupHeartbeat(request) => share::validate_heartbeat(request),
             Body::StreamsGroupHeartbeat(request) => {

@@ -37,7 +37,7 @@ impl GroupCoordinator {
                 return decision;
             }
             if has_finished && group.is_empty() {
-                decision.records.extend(self.group_tombstones(group, now));
+                decision.records.extend(self.group_tombstones(group));
                 decision.touches.push(Touch::forget_history(group.id()));
             }
         }

@@ -24,6 +24,7 @@ use ottla_wire::{ErrorCode, Uuid};
 use super::{Committed, Offsets};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Metadata;
+use crate::modern::GroupEpoch;
 use crate::request::{Caller, Response};
 
 const FIRST_VERSION_WITH_GROUPS: i16 = 8;
@@ -56,7 +57,7 @@ impl GroupCoordinator {
         stable: bool,
     ) -> OffsetFetchResponseGroup {
         let valid = self.group(&request.group_id).map_or(Ok(()), |group| {
-            group.validate_fetch(request.member_id.as_deref(), request.member_epoch)
+            group.validate_fetch(request.member_id.as_deref(), GroupEpoch(request.member_epoch))
         });
         match valid {
             Ok(()) => self.offsets().fetch(request, stable, self.metadata()),

@@ -379,7 +379,7 @@ fn offsets_follow_the_wall_clock_and_sessions_do_not() {
     let Some(Record::OffsetCommit { value: Some(value), .. }) = harness.log.last() else {
         panic!("no commit in the log")
     };
-    assert_eq!(value.commit_timestamp, harness.now + i64::from(HOUR_MS));
+    assert_eq!(value.commit_timestamp, harness.now.0 + i64::from(HOUR_MS));
     harness.pass(SESSION_MS - 1);
     assert_eq!(harness.state(), "Stable");
     harness.pass(1);

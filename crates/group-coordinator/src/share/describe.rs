@@ -6,7 +6,7 @@ use ottla_wire::messages::share_group_describe_response::{
 };
 use ottla_wire::messages::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
-use super::state::{Member, ShareGroup};
+use super::state::{Member, Share, ShareGroup};
 use crate::assignor::simple;
 use crate::coordinator::GroupCoordinator;
 use crate::group::Metadata;
@@ -18,15 +18,16 @@ impl GroupCoordinator {
         token: Token,
         request: &ShareGroupDescribeRequest,
     ) -> Decision<Self> {
-        let groups = request.group_ids.iter().map(|group_id| match self.share_group(group_id) {
-            Ok(group) => self.describe_share_group(group),
-            Err(refusal) => DescribedGroup {
-                error_code: refusal.code.code(),
-                error_message: Some(refusal.message),
-                group_id: group_id.clone(),
-                ..DescribedGroup::default()
-            },
-        });
+        let groups =
+            request.group_ids.iter().map(|group_id| match self.modern_group::<Share>(group_id) {
+                Ok(group) => self.describe_share_group(group),
+                Err(refusal) => DescribedGroup {
+                    error_code: refusal.code.code(),
+                    error_message: Some(refusal.message),
+                    group_id: group_id.clone(),
+                    ..DescribedGroup::default()
+                },
+            });
         let response = ShareGroupDescribeResponse {
             groups: groups.collect(),
             ..ShareGroupDescribeResponse::default()
@@ -39,8 +40,8 @@ impl GroupCoordinator {
         DescribedGroup {
             group_id: group.id.clone(),
             group_state: group.state().name().to_owned(),
-            group_epoch: group.epoch,
-            assignment_epoch: group.target_epoch,
+            group_epoch: group.epoch.0,
+            assignment_epoch: group.target_epoch.0,
             assignor_name: simple::NAME.to_owned(),
             members: members.map(|member| describe(member, self.metadata())).collect(),
             ..DescribedGroup::default()
@@ -61,10 +62,10 @@ fn describe(member: &Member, metadata: &Metadata) -> DescribedMember {
     DescribedMember {
         member_id: member.id.clone(),
         rack_id: member.rack_id.clone(),
-        member_epoch: member.epoch,
+        member_epoch: member.epoch.0,
         client_id: member.client_id.clone(),
         client_host: member.client_host.clone(),
-        subscribed_topic_names: member.topics.iter().cloned().collect(),
+        subscribed_topic_names: member.details.topics.iter().cloned().collect(),
         assignment: Assignment { topic_partitions: topics.collect(), ..Assignment::default() },
         ..DescribedMember::default()
     }

@@ -4,10 +4,9 @@ use ottla_state_machine::{Decision, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use super::draft::Draft;
-use super::state::ShareGroup;
-use crate::consumer::Refusal;
+use super::state::{Draft, Share, ShareGroup};
 use crate::coordinator::GroupCoordinator;
+use crate::modern::Refusal;
 use crate::request::Response;
 
 impl GroupCoordinator {
@@ -17,12 +16,10 @@ impl GroupCoordinator {
         request: &ShareGroupHeartbeatRequest,
         now: MonotonicMillis,
     ) -> Result<Decision<Self>, Refusal> {
-        let group = self.share_group(&request.group_id)?;
-        if !group.members.contains_key(&request.member_id) {
-            return Err(Refusal::unknown_member(&request.group_id, &request.member_id));
-        }
+        let group = self.modern_group::<Share>(&request.group_id)?;
+        let member = group.known_member(&request.member_id, None)?;
         let mut draft = Draft::new(self, now, group.clone());
-        draft.fence(std::slice::from_ref(&request.member_id));
+        draft.remove_members([&member.id], Draft::bump_epoch);
         let response = ShareGroupHeartbeatResponse {
             member_id: Some(request.member_id.clone()),
             member_epoch: request.member_epoch,
@@ -39,9 +36,9 @@ impl GroupCoordinator {
         now: MonotonicMillis,
     ) -> Decision<Self> {
         let mut draft = Draft::new(self, now, group.clone());
-        let expired: Vec<String> = group.soft.expired(now).cloned().collect();
+        let expired = draft.expire_timers();
         if !expired.is_empty() {
-            draft.fence(&expired);
+            draft.remove_members(expired, Draft::bump_epoch);
         }
         draft.group.soft.find_wake();
         draft.into_decision()
@@ -54,28 +51,10 @@ impl GroupCoordinator {
         group: &ShareGroup,
         now: MonotonicMillis,
     ) -> Decision<Self> {
-        let mut draft = Draft::new(self, now, group.clone());
-        let end = draft.session_end();
-        for member_id in group.members.keys() {
-            draft.group.soft.renew(member_id, end);
-        }
-        let topics = group.state_partitions.iter().flat_map(|state| state.initializing.keys());
-        draft.group.soft.attempts.extend(topics.map(|topic| (*topic, now)));
+        let mut draft = Draft::new(self, now, group.clone()).with_timers_started();
+        let topics =
+            group.details.state_partitions.iter().flat_map(|state| state.initializing.keys());
+        draft.group.soft.details.attempts.extend(topics.map(|topic| (*topic, now)));
         draft.into_decision()
-    }
-}
-
-impl Draft<'_> {
-    fn fence(&mut self, leaving: &[String]) {
-        for member_id in leaving {
-            self.forget_member(member_id);
-        }
-        let hash = self.metadata.hash_of(&self.group.subscribed_topics());
-        self.write_epoch(self.group.epoch.saturating_add(1), hash);
-        if self.group.is_empty() {
-            // Nothing is left to assign. Use timestamp zero, as in a new group, so that the next
-            // member does not wait for the assignment interval.
-            self.write_target_epoch(self.group.epoch, 0);
-        }
     }
 }

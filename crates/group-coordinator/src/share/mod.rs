@@ -7,14 +7,12 @@
 //!
 //! # Layout
 //! - `state`: group state and how records are applied to it
-//! - `draft`: the working copy of a group during a decision
 //! - `target_assignment`: the assignment for a new epoch
 //! - `heartbeat`, `leave`: group membership
 //! - `partitions`: initialization and deletion of share partition state
 //! - `offsets`: offsets altered or deleted by an operator
 //! - `describe`: ShareGroupDescribe
 mod describe;
-mod draft;
 mod heartbeat;
 mod leave;
 mod offsets;
@@ -27,4 +25,4 @@ mod tests;
 
 pub(crate) use heartbeat::validate_heartbeat;
 pub use state::State;
-pub(crate) use state::{ShareGroup, SoftState};
+pub(crate) use state::{Share, ShareGroup};

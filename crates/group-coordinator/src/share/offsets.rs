@@ -19,14 +19,11 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::draft::Draft;
-use super::heartbeat::not_a_share_group;
 use super::partitions::Offsets;
-use super::state::ShareGroup;
-use crate::consumer::Refusal;
+use super::state::{Draft, Share, ShareGroup};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
-use crate::record::Record;
+use crate::modern::Refusal;
 use crate::request::Response;
 
 /// The partitions whose state is to be deleted, by topic.
@@ -43,7 +40,7 @@ impl GroupCoordinator {
         let group = match self.group(&request.group_id) {
             None => Ok(ShareGroup::new(request.group_id.clone())),
             Some(Group::Share(group)) => require_empty(group).cloned(),
-            Some(_) => Err(not_a_share_group(&request.group_id)),
+            Some(_) => Err(Refusal::wrong_type::<Share>(&request.group_id)),
         };
         let group = match group {
             Ok(group) => group,
@@ -76,7 +73,7 @@ impl GroupCoordinator {
         request: &DeleteShareGroupOffsetsRequest,
         now: MonotonicMillis,
     ) -> Decision<Self> {
-        let group = match self.share_group(&request.group_id).and_then(require_empty) {
+        let group = match self.modern_group::<Share>(&request.group_id).and_then(require_empty) {
             Ok(group) => group,
             Err(refusal) => {
                 let response = DeleteShareGroupOffsetsResponse {
@@ -90,7 +87,7 @@ impl GroupCoordinator {
         let mut draft = Draft::new(self, now, group.clone());
         let mut response = DeleteShareGroupOffsetsResponse::default();
         let mut partitions = Partitions::new();
-        if group.state_partitions.is_some() {
+        if group.details.state_partitions.is_some() {
             for topic in &request.topics {
                 match draft.deletable(&topic.topic_name) {
                     Ok((id, of_topic)) => drop(partitions.insert(id, of_topic)),
@@ -124,17 +121,6 @@ impl GroupCoordinator {
             topics.map(|topic| (topic, draft.partitions_with_state(topic))).collect();
         let delete = draft.delete(&partitions)?;
         Some(draft.into_decision().and_answer(token, Response::DeleteShareGroupState(delete)))
-    }
-
-    /// Returns the tombstones that delete an empty share group.
-    pub(crate) fn share_group_tombstones(
-        &self,
-        group: &ShareGroup,
-        now: MonotonicMillis,
-    ) -> Vec<Record> {
-        let mut draft = Draft::new(self, now, group.clone());
-        draft.forget_group();
-        draft.records
     }
 }
 
@@ -216,7 +202,7 @@ impl Draft<'_> {
             let name = self.metadata.name_of(*topic).unwrap_or_default().to_owned();
             state.deleting.insert(*topic, name);
         }
-        if self.group.state_partitions.as_deref() != Some(&state) {
+        if self.group.details.state_partitions.as_deref() != Some(&state) {
             self.write_state_partitions(&state);
         }
         let topics = partitions.iter().map(|(topic, partitions)| DeleteStateData {

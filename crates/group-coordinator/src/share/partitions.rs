@@ -21,10 +21,10 @@ use ottla_wire::messages::initialize_share_group_state_request::{
 use ottla_wire::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::draft::Draft;
-use super::state::TopicState;
+use super::state::{Draft, Share, TopicState};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
+use crate::modern::TopicProtocol;
 use crate::request::{Response, SharePartitions};
 
 /// A placeholder start offset, which the partition leader resolves using `share.auto.offset.reset`.
@@ -55,9 +55,9 @@ impl GroupCoordinator {
             if !has_failed {
                 state.complete(topic.topic_id, known);
             }
-            draft.group.soft.attempts.remove(&topic.topic_id);
+            draft.group.soft.details.attempts.remove(&topic.topic_id);
         }
-        if draft.group.state_partitions.as_deref() != Some(&state) {
+        if draft.group.details.state_partitions.as_deref() != Some(&state) {
             draft.write_state_partitions(&state);
         }
         draft.into_decision().and_answer(token, Response::ShareStateReported)
@@ -77,7 +77,7 @@ impl GroupCoordinator {
         let mut state = draft.state_partitions();
         // A topic that is being reinitialized has already been removed from this map.
         state.deleting.retain(|topic, _| !topics.contains(topic));
-        if draft.group.state_partitions.as_deref() != Some(&state) {
+        if draft.group.details.state_partitions.as_deref() != Some(&state) {
             draft.write_state_partitions(&state);
         }
         draft.into_decision().and_answer(token, Response::ShareStateReported)
@@ -89,7 +89,7 @@ impl GroupCoordinator {
             Some(Group::Share(group)) => Some(group),
             _ => None,
         };
-        let state = group.and_then(|group| group.state_partitions.as_deref());
+        let state = group.and_then(|group| group.details.state_partitions.as_deref());
         let topics = state.into_iter().flat_map(|state| &state.initialized);
         let partitions: SharePartitions =
             topics.map(|(topic, state)| (*topic, state.partitions.clone())).collect();
@@ -106,7 +106,7 @@ impl GroupCoordinator {
         let mut decision = Decision::nothing();
         for group in self.groups() {
             let Group::Share(group) = group else { continue };
-            let Some(state) = &group.state_partitions else { continue };
+            let Some(state) = &group.details.state_partitions else { continue };
             let gone: Vec<Uuid> = state.topics().into_iter().filter(|id| is_gone(*id)).collect();
             if gone.is_empty() {
                 continue;
@@ -115,7 +115,7 @@ impl GroupCoordinator {
             let mut state = draft.state_partitions();
             for topic in &gone {
                 state.forget(*topic);
-                draft.group.soft.attempts.remove(topic);
+                draft.group.soft.details.attempts.remove(topic);
             }
             draft.write_state_partitions(&state);
             decision.extend(draft.into_decision());
@@ -128,7 +128,7 @@ impl Draft<'_> {
     /// Starts initializing the subscribed partitions that have no state yet, and returns the
     /// request to send.
     pub(super) fn initialize_subscribed(&mut self) -> Option<InitializeShareGroupStateRequest> {
-        let topics = self.group.subscribed_topics();
+        let topics = Share::subscribed_topics(&self.group);
         let ids = topics.into_iter().filter_map(|name| self.metadata.id_of(name));
         let offsets: Offsets = ids
             .map(|topic| (topic, self.uninitialized(topic)))
@@ -139,14 +139,14 @@ impl Draft<'_> {
 
     /// Returns the topic's partitions that need initializing now, with their start offsets.
     fn uninitialized(&self, topic: Uuid) -> BTreeMap<i32, i64> {
-        let state = self.group.state_partitions.as_deref();
+        let state = self.group.details.state_partitions.as_deref();
         let initialized = state.and_then(|state| state.initialized.get(&topic));
         let initializing = state.and_then(|state| state.initializing.get(&topic));
         let has = |state: Option<&TopicState>, partition| {
             state.is_some_and(|state| state.partitions.contains(&partition))
         };
         let retry_ms = Millis::from(self.config.share.initialize_retry_interval_ms);
-        let attempt = self.group.soft.attempts.get(&topic);
+        let attempt = self.group.soft.details.attempts.get(&topic);
         let is_in_flight = attempt.is_some_and(|at| self.now.millis_since(*at) < retry_ms);
         let missing = (0..self.metadata.partition_count(topic)).filter(|partition| {
             !(has(initialized, *partition) || is_in_flight && has(initializing, *partition))
@@ -166,10 +166,10 @@ impl Draft<'_> {
             let name = self.metadata.name_of(*topic).unwrap_or_default().to_owned();
             let partitions: BTreeSet<i32> = partitions.keys().copied().collect();
             state.begin(*topic, TopicState { name, partitions });
-            self.group.soft.attempts.insert(*topic, self.now);
+            self.group.soft.details.attempts.insert(*topic, self.now);
         }
         self.write_state_partitions(&state);
-        let state_epoch = self.group.epoch;
+        let state_epoch = self.group.epoch.0;
         let topics = offsets.iter().map(|(topic, partitions)| InitializeStateData {
             topic_id: *topic,
             partitions: partitions

@@ -2,32 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_state_machine::Millis;
 use ottla_wire::{TopicIdPartition, Uuid};
 
-use super::draft::Draft;
+use super::state::Draft;
 use crate::assignor::simple;
-use crate::consumer::Assignment;
+use crate::modern::Assignment;
 
 impl Draft<'_> {
-    /// Returns true if topics may have changed since the group last checked them.
-    pub(super) fn is_metadata_stale(&self) -> bool {
-        let topics_changed = self.metadata.topics_changed();
-        let compared = self.group.soft.compared;
-        compared.is_none_or(|(version, epoch)| version < topics_changed || self.group.epoch < epoch)
-    }
-
-    /// Bumps the group epoch if `must` is set or the subscribed topics have changed since the last
-    /// bump.
-    pub(super) fn update_metadata(&mut self, must: bool) {
-        let hash = self.metadata.hash_of(&self.group.subscribed_topics());
-        if must || hash != self.group.metadata_hash {
-            self.write_epoch(self.group.epoch.saturating_add(1), hash);
-            self.work.share_rebalances += 1;
-        }
-        self.group.soft.compared = Some((self.metadata.version(), self.group.epoch));
-    }
-
     /// Returns true if the partitions in the target assignment differ from the assignable
     /// partitions.
     pub(super) fn is_assignment_pending(&self) -> bool {
@@ -41,10 +22,11 @@ impl Draft<'_> {
     /// Returns the initialized partitions of subscribed topics, omitting any that no longer exist.
     fn assignable(&self) -> Assignment {
         let mut assignable = Assignment::new();
-        let initialized = self.group.state_partitions.iter().flat_map(|state| &state.initialized);
+        let initialized =
+            self.group.details.state_partitions.iter().flat_map(|state| &state.initialized);
         for (topic, state) in initialized {
             let Some(name) = self.metadata.name_of(*topic) else { continue };
-            if self.group.members.values().any(|member| member.topics.contains(name)) {
+            if self.group.members.values().any(|member| member.details.topics.contains(name)) {
                 let count = self.metadata.partition_count(*topic);
                 assignable.insert(*topic, state.partitions.range(..count).copied().collect());
             }
@@ -52,32 +34,9 @@ impl Draft<'_> {
         assignable
     }
 
-    /// Computes a new target assignment if the group has a new epoch and
-    /// `group.share.assignment.interval.ms` has elapsed since the last assignment.
-    pub(super) fn update_target(&mut self) {
-        if self.group.target_epoch >= self.group.epoch || !self.may_assign() {
-            return;
-        }
-        for (member_id, target) in self.assign() {
-            let known = self.group.target.get(&member_id);
-            if known.is_none_or(|known| **known != target) {
-                self.write_target(&member_id, &target);
-            }
-        }
-        self.write_target_epoch(self.group.epoch, self.wall_time);
-    }
-
-    fn may_assign(&self) -> bool {
-        let interval_ms = Millis::from(self.settings().assignment_interval_ms);
-        let since = self.group.target_since;
-        // Zero means there is no assignment. A future timestamp means that the wall clock was set
-        // back.
-        since == 0 || !(0..interval_ms).contains(&self.wall_time.saturating_sub(since))
-    }
-
     /// Balances all partitions together if every member has the same subscription, and each topic
     /// separately otherwise.
-    fn assign(&self) -> BTreeMap<String, Assignment> {
+    pub(super) fn assign(&self) -> BTreeMap<String, Assignment> {
         let mut targets: BTreeMap<String, Assignment> =
             self.group.members.keys().map(|id| (id.clone(), Assignment::new())).collect();
         let assignable = self.assignable();
@@ -117,7 +76,8 @@ impl Draft<'_> {
 
     fn subscribers(&self, topic: Uuid) -> Vec<&str> {
         let Some(name) = self.metadata.name_of(topic) else { return Vec::new() };
-        let members = self.group.members.values().filter(|member| member.topics.contains(name));
+        let members =
+            self.group.members.values().filter(|member| member.details.topics.contains(name));
         members.map(|member| member.id.as_str()).collect()
     }
 }

@@ -420,17 +420,17 @@ fn log_of_kafka_is_read() {
     // Both members have their partitions.
     harness.rewrite(|mine| mine.extend(log[..17].iter().cloned()));
     let Some(Group::Share(group)) = harness.machine().group("shared") else { panic!("no group") };
-    assert_eq!((group.epoch, group.target_epoch, group.members.len()), (3, 3, 2));
+    assert_eq!((group.epoch.0, group.target_epoch.0, group.members.len()), (3, 3, 2));
     let member = |client_id: &str| {
         let member =
             group.members.values().find(|member| member.client_id == client_id).expect("a member");
-        assert_eq!((member.epoch, member.previous_epoch), (3, 2));
-        let topics: Vec<&str> = member.topics.iter().map(String::as_str).collect();
+        assert_eq!((member.epoch.0, member.previous_epoch.0), (3, 2));
+        let topics: Vec<&str> = member.details.topics.iter().map(String::as_str).collect();
         (topics, member.assigned.values().map(|partitions| partitions.len()).sum::<usize>())
     };
     assert_eq!(member("one"), (vec!["orders"], 1));
     assert_eq!(member("two"), (vec!["bills", "orders"], 2));
-    let state = group.state_partitions.as_ref().expect("partitions");
+    let state = group.details.state_partitions.as_ref().expect("partitions");
     let mut initialized: Vec<_> =
         state.initialized.values().map(|topic| (&*topic.name, topic.partitions.len())).collect();
     initialized.sort_unstable();

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use ottla_state_machine::{Millis, Token};
+use ottla_state_machine::Token;
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::JoinGroupRequest;
 use ottla_wire::records::ProducerIdAndEpoch;
 
@@ -25,7 +26,7 @@ pub(super) struct ClassicClient {
     pub(super) instance: Option<String>,
     pub(super) member_id: String,
     pub(super) phase: Phase,
-    pub(super) asleep_until: Millis,
+    pub(super) asleep_until: MonotonicMillis,
     /// Set once the client has been fenced and its application has stopped.
     pub(super) is_dead: bool,
     pub(super) join_version: i16,
@@ -40,7 +41,7 @@ impl ClassicClient {
             instance,
             member_id: String::new(),
             phase: Phase::Out,
-            asleep_until: 0,
+            asleep_until: MonotonicMillis::ZERO,
             is_dead: false,
             join_version,
             producer: ProducerIdAndEpoch { producer_id: 1_000 + index, producer_epoch: 0 },

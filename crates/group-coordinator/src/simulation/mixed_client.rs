@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_state_machine::{Millis, Token};
+use ottla_state_machine::Token;
+use ottla_time::MonotonicMillis;
 use ottla_wire::codec::{decode_numbered, encode_numbered};
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ottla_wire::messages::consumer_protocol_assignment::TopicPartition as Assigned;
@@ -54,7 +55,7 @@ pub(super) struct MixedClient {
     pub(super) since: BTreeMap<i32, i32>,
     /// The position in each assigned partition, starting from the committed offset.
     pub(super) positions: BTreeMap<i32, i64>,
-    pub(super) asleep_until: Millis,
+    pub(super) asleep_until: MonotonicMillis,
     pub(super) lives: usize,
     /// Number of times that the client has lost its membership.
     pub(super) memberships_lost: usize,
@@ -75,7 +76,7 @@ impl MixedClient {
             owned: BTreeSet::new(),
             since: BTreeMap::new(),
             positions: BTreeMap::new(),
-            asleep_until: 0,
+            asleep_until: MonotonicMillis::ZERO,
             lives: 0,
             memberships_lost: 0,
             changes: 0,

@@ -126,7 +126,7 @@ impl MixedGroup {
             // A member that is revoking partitions keeps its epoch and can still commit offsets for
             // them.
             let epoch = late.commit.generation;
-            if group.member_epoch(member_id) == Some(epoch) {
+            if group.member(member_id).is_some_and(|member| member.epoch.0 == epoch) {
                 return false;
             }
             let client = &self.clients[late.index];

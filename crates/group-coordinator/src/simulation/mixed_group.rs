@@ -187,7 +187,7 @@ impl MixedGroup {
     fn epoch(&self) -> Option<i32> {
         self.harness.machine().group(GROUP).map(|group| match group {
             Group::Classic(group) => group.generation(),
-            Group::Consumer(group) => group.epoch(),
+            Group::Consumer(group) => group.epoch.0,
             Group::Share(_) | Group::Streams(_) => unreachable!("the simulation has no such group"),
         })
     }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use ottla_sim::Dice;
 use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::initialize_share_group_state_response::{
     InitializeStateResult, PartitionResult,
 };
@@ -52,7 +53,7 @@ struct Client {
     /// Set if the coordinator may not know the subscription.
     must_name_topics: bool,
     assigned: BTreeSet<(Uuid, i32)>,
-    asleep_until: Millis,
+    asleep_until: MonotonicMillis,
 }
 
 impl Client {
@@ -142,7 +143,7 @@ impl ShareGroupRun {
             topics: self.some_topics(),
             must_name_topics: true,
             assigned: BTreeSet::new(),
-            asleep_until: 0,
+            asleep_until: MonotonicMillis::ZERO,
         }
     }
 

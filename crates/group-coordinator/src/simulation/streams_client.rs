@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::StreamsGroupHeartbeatRequest;
 use ottla_wire::messages::streams_group_heartbeat_request::{
     Subtopology, TaskIds, TopicInfo, Topology,
@@ -39,7 +39,7 @@ pub(super) struct StreamsClient {
     pub(super) target: Option<ThreadTasks>,
     /// Set if the next heartbeat has to list the tasks.
     pub(super) must_report: bool,
-    pub(super) asleep_until: Millis,
+    pub(super) asleep_until: MonotonicMillis,
     lives: usize,
 }
 
@@ -53,7 +53,7 @@ impl StreamsClient {
             owned: ThreadTasks::default(),
             target: None,
             must_report: false,
-            asleep_until: 0,
+            asleep_until: MonotonicMillis::ZERO,
             lives: 0,
         }
     }

@@ -8,12 +8,11 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::StreamsGroupHeartbeatRequest;
 use ottla_wire::messages::streams_group_heartbeat_request::{TaskOffset, Topology as Sent};
 
-use super::draft::Draft;
-use super::state::TaskOffsets;
+use super::state::{Draft, TaskOffsets};
 use super::tasks::{TaskId, Tasks};
 use super::topology::{Configured, Topology, configure, recorded};
-use crate::consumer::Refusal;
 use crate::group::CauseKind;
+use crate::modern::Refusal;
 
 /// The validated topology epoch while topics are missing or incorrectly partitioned.
 const NOT_VALIDATED: i32 = -1;
@@ -29,24 +28,28 @@ impl Draft<'_> {
     ) -> Result<(), Refusal> {
         let topology = self.take_topology(request.topology.as_ref())?;
         let hash = self.compare_topics(&topology)?;
-        let configured = self.group.soft.configured.clone();
+        let configured = self.group.soft.details.configured.clone();
         let configured = configured.filter(|configured| configured.is_ready());
         let validated = configured.as_ref().map_or(NOT_VALIDATED, |_| topology.epoch);
         if let (Some(configured), Some(reported)) = (configured, reported) {
             check_tasks(&configured, reported)?;
         }
         self.take_offsets(request)?;
-        let configs = self.settings.assignment_configs();
+        let configs = self.settings().assignment_configs();
         let has_other_topics = hash != self.group.metadata_hash;
-        let has_other_state = validated != self.group.validated_topology;
+        let has_other_state = validated != self.group.details.validated_topology;
         if has_other_topics || has_other_state {
             self.note(
                 CauseKind::TopicsChanged,
                 "topics of the topology were created, deleted or changed",
             );
         }
-        if must || has_other_topics || has_other_state || configs != self.group.assignment_configs {
-            self.write_epoch(hash, validated, &configs);
+        if must
+            || has_other_topics
+            || has_other_state
+            || configs != self.group.details.assignment_configs
+        {
+            self.write_next_epoch(hash, validated, &configs);
         }
         Ok(())
     }
@@ -54,7 +57,7 @@ impl Draft<'_> {
     /// Returns the group's topology, which the first member supplies. Later members must send the
     /// same topology or an older epoch.
     fn take_topology(&mut self, sent: Option<&Sent>) -> Result<Arc<Topology>, Refusal> {
-        let known = self.group.topology.clone();
+        let known = self.group.details.topology.clone();
         match (known, sent.map(recorded)) {
             (Some(known), None) => Ok(known),
             (Some(known), Some(sent)) if known.epoch > sent.epoch => Ok(known),
@@ -65,7 +68,7 @@ impl Draft<'_> {
             }
             (None, Some(sent)) => {
                 self.write_topology(sent);
-                self.group.topology.clone().ok_or_else(without_topology)
+                self.group.details.topology.clone().ok_or_else(without_topology)
             }
             (None, None) => Err(without_topology()),
         }
@@ -73,20 +76,19 @@ impl Draft<'_> {
 
     /// Reconfigures the topology if topics may have changed, and returns the topics' hash.
     fn compare_topics(&mut self, topology: &Topology) -> Result<i64, Refusal> {
-        let version = self.metadata.topics_changed();
-        let is_current = self.group.soft.compared.is_some_and(|compared| compared >= version);
-        if is_current && self.group.soft.configured.is_some() {
+        if !self.is_metadata_stale() && self.group.soft.details.configured.is_some() {
             return Ok(self.group.metadata_hash);
         }
         let hash = self.metadata.hash_of(&topology.topics());
-        if hash != self.group.metadata_hash || self.group.soft.configured.is_none() {
+        if hash != self.group.metadata_hash || self.group.soft.details.configured.is_none() {
             let configured = configure(topology, self.metadata)?;
             let soft = &mut self.group.soft;
             let is_missing = !configured.missing.is_empty();
-            soft.missing_since = is_missing.then(|| soft.missing_since.unwrap_or(self.now));
-            soft.configured = Some(Arc::new(configured));
+            soft.details.missing_since =
+                is_missing.then(|| soft.details.missing_since.unwrap_or(self.now));
+            soft.details.configured = Some(Arc::new(configured));
         }
-        self.group.soft.compared = Some(self.metadata.version());
+        self.mark_metadata_checked();
         Ok(hash)
     }
 
@@ -94,7 +96,7 @@ impl Draft<'_> {
         if request.task_offsets.is_none() && request.task_end_offsets.is_none() {
             return Ok(());
         }
-        let known = self.group.soft.task_offsets.get(&request.member_id);
+        let known = self.group.soft.details.task_offsets.get(&request.member_id);
         let mut offsets = known.map(|known| TaskOffsets::clone(known)).unwrap_or_default();
         if let Some(sent) = &request.task_offsets {
             offsets.offsets = by_task(sent)?;
@@ -102,7 +104,7 @@ impl Draft<'_> {
         if let Some(sent) = &request.task_end_offsets {
             offsets.end_offsets = by_task(sent)?;
         }
-        self.group.soft.task_offsets.insert(request.member_id.clone(), Arc::new(offsets));
+        self.group.soft.details.task_offsets.insert(request.member_id.clone(), Arc::new(offsets));
         Ok(())
     }
 }

@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use ottla_state_machine::{Decision, Token};
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::streams_group_describe_response::{
     Assignment, DescribedGroup, Endpoint, KeyValue, Member as DescribedMember, Subtopology,
     TaskIds, TaskOffset, TopicInfo, Topology as DescribedTopology,
@@ -16,13 +15,11 @@ use ottla_wire::messages::streams_group_topology_value::{
 };
 use ottla_wire::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 
-use super::heartbeat::not_a_streams_group;
-use super::state::{Member, StreamsGroup};
+use super::state::{Member, Streams, StreamsGroup};
 use super::tasks::{TaskId, by_subtopology};
 use super::topology::Topology;
-use crate::consumer::Refusal;
 use crate::coordinator::GroupCoordinator;
-use crate::group::Group;
+use crate::modern::Refusal;
 use crate::request::Response;
 
 /// The only assignor.
@@ -36,21 +33,18 @@ impl GroupCoordinator {
         token: Token,
         request: &StreamsGroupDescribeRequest,
     ) -> Decision<Self> {
-        let groups = request.group_ids.iter().map(|group_id| match self.group(group_id) {
-            Some(Group::Streams(group)) => DescribedGroup {
-                topology_description_status: if request.include_topology_description {
-                    NOT_STORED
-                } else {
-                    0
+        let groups =
+            request.group_ids.iter().map(|group_id| match self.modern_group::<Streams>(group_id) {
+                Ok(group) => DescribedGroup {
+                    topology_description_status: if request.include_topology_description {
+                        NOT_STORED
+                    } else {
+                        0
+                    },
+                    ..group.described()
                 },
-                ..group.described()
-            },
-            Some(_) => not_found(group_id, not_a_streams_group(group_id)),
-            None => {
-                let message = format!("Group {group_id} not found.");
-                not_found(group_id, Refusal::new(ErrorCode::GroupIdNotFound, message))
-            }
-        });
+                Err(refusal) => not_found(group_id, refusal),
+            });
         let groups = groups.collect();
         let response =
             StreamsGroupDescribeResponse { groups, ..StreamsGroupDescribeResponse::default() };
@@ -72,8 +66,8 @@ impl StreamsGroup {
         DescribedGroup {
             group_id: self.id.clone(),
             group_state: self.state().name().to_owned(),
-            group_epoch: self.epoch,
-            assignment_epoch: self.target_epoch,
+            group_epoch: self.epoch.0,
+            assignment_epoch: self.target_epoch.0,
             topology: self.described_topology(),
             members: self.members.values().map(|member| self.described_member(member)).collect(),
             assignor_name: Some(ASSIGNOR.to_owned()),
@@ -84,8 +78,9 @@ impl StreamsGroup {
     /// Describes the topology with the partition counts of its internal topics, or as the first
     /// member sent it if the counts are unknown.
     fn described_topology(&self) -> Option<DescribedTopology> {
-        let topology = self.topology.as_deref()?;
-        let configured = self.soft.configured.as_ref().filter(|configured| configured.is_ready());
+        let topology = self.details.topology.as_deref()?;
+        let configured =
+            self.soft.details.configured.as_ref().filter(|configured| configured.is_ready());
         let subtopologies = match configured {
             Some(configured) => {
                 let subtopologies = configured.subtopologies.values();
@@ -102,22 +97,22 @@ impl StreamsGroup {
 
     fn described_member(&self, member: &Member) -> DescribedMember {
         let target = self.target_of(&member.id);
-        let offsets = self.soft.task_offsets.get(&member.id).cloned().unwrap_or_default();
-        let tags = member.client_tags.iter().map(|(key, value)| KeyValue {
+        let offsets = self.soft.details.task_offsets.get(&member.id).cloned().unwrap_or_default();
+        let tags = member.details.client_tags.iter().map(|(key, value)| KeyValue {
             key: key.clone(),
             value: value.clone(),
             ..KeyValue::default()
         });
         DescribedMember {
             member_id: member.id.clone(),
-            member_epoch: member.epoch,
+            member_epoch: member.epoch.0,
             instance_id: member.instance_id.clone(),
             rack_id: member.rack_id.clone(),
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
-            topology_epoch: member.topology_epoch,
-            process_id: member.process_id.clone(),
-            user_endpoint: member.endpoint.as_ref().map(|endpoint| Endpoint {
+            topology_epoch: member.details.topology_epoch,
+            process_id: member.details.process_id.clone(),
+            user_endpoint: member.details.endpoint.as_ref().map(|endpoint| Endpoint {
                 host: endpoint.host.clone(),
                 port: endpoint.port,
                 ..Endpoint::default()

@@ -9,8 +9,7 @@ use ottla_wire::messages::streams_group_heartbeat_response::{
     Endpoint, EndpointToPartitions, TopicPartition,
 };
 
-use super::draft::Draft;
-use super::state::Member;
+use super::state::{Draft, Member};
 use super::tasks::{TaskId, by_subtopology};
 
 impl Draft<'_> {
@@ -22,12 +21,13 @@ impl Draft<'_> {
         member: &Member,
         known_epoch: i32,
     ) -> Option<Vec<EndpointToPartitions>> {
-        let have_tasks_changed = before.assigned != member.assigned && member.endpoint.is_some();
-        if before.endpoint != member.endpoint || have_tasks_changed {
-            let epoch = self.group.soft.endpoint_epoch;
-            self.group.soft.endpoint_epoch = epoch.wrapping_add(1);
+        let have_tasks_changed =
+            before.assigned != member.assigned && member.details.endpoint.is_some();
+        if before.details.endpoint != member.details.endpoint || have_tasks_changed {
+            let epoch = self.group.soft.details.endpoint_epoch;
+            self.group.soft.details.endpoint_epoch = epoch.wrapping_add(1);
         }
-        if self.group.soft.endpoint_epoch == known_epoch {
+        if self.group.soft.details.endpoint_epoch == known_epoch {
             return None;
         }
         let others = self.group.members.values().filter(|other| other.id != member.id);
@@ -36,7 +36,7 @@ impl Draft<'_> {
     }
 
     fn endpoint_of(&self, member: &Member) -> Option<EndpointToPartitions> {
-        let endpoint = member.endpoint.as_ref()?;
+        let endpoint = member.details.endpoint.as_ref()?;
         let standby = member.assigned.standby.iter().chain(&member.assigned.warmup);
         Some(EndpointToPartitions {
             user_endpoint: Endpoint {
@@ -54,7 +54,9 @@ impl Draft<'_> {
     /// tasks is not read by the highest-numbered tasks.
     fn partitions_of(&self, tasks: BTreeSet<&TaskId>) -> Vec<TopicPartition> {
         let mut partitions = Vec::new();
-        let Some(configured) = self.group.soft.configured.as_deref() else { return partitions };
+        let Some(configured) = self.group.soft.details.configured.as_deref() else {
+            return partitions;
+        };
         for (id, tasks) in by_subtopology(tasks) {
             let Some(subtopology) = configured.subtopologies.get(id) else { continue };
             for topic in subtopology.sources() {

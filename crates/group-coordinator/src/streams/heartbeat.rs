@@ -11,19 +11,17 @@
 
 use ottla_state_machine::{Decision, Token};
 use ottla_time::MonotonicMillis;
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::streams_group_heartbeat_response::{Status, TaskIds};
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::draft::Draft;
-use super::state::{LEAVE, LEAVE_STATIC, Member, State, StreamsGroup};
+use super::state::{Draft, Member, State, Streams, StreamsGroup};
 use super::status::{MISSING_CLIENT_TAGS, SHUTDOWN_APPLICATION, STALE_TOPOLOGY, status};
 use super::tasks::{TaskId, Tasks, by_subtopology, task_ids};
 use super::validation::refused;
-use crate::consumer::{Refusal, interval_ms};
 use crate::coordinator::GroupCoordinator;
-use crate::group::Group;
+use crate::group::{CauseKind, Group};
+use crate::modern::{GroupEpoch, Refusal, interval_ms};
 use crate::request::{Caller, Response};
 
 /// First version that reports missing client tags.
@@ -45,8 +43,10 @@ impl GroupCoordinator {
         request: &StreamsGroupHeartbeatRequest,
         now: MonotonicMillis,
     ) -> Decision<Self> {
-        let decided = match request.member_epoch {
-            LEAVE | LEAVE_STATIC => self.leave_streams_group(token, request, now),
+        let decided = match GroupEpoch(request.member_epoch) {
+            GroupEpoch::LEAVE | GroupEpoch::LEAVE_STATIC => {
+                self.leave_streams_group(token, request, now)
+            }
             _ => self.heartbeat_streams_group(token, caller, request, now),
         };
         decided.unwrap_or_else(|refusal| Decision::answer(token, refused(refusal)))
@@ -73,27 +73,20 @@ impl GroupCoordinator {
         now: MonotonicMillis,
     ) -> Result<Draft<'_>, Refusal> {
         let group_id = &request.group_id;
-        let joins = request.member_epoch == 0;
+        let joins = GroupEpoch(request.member_epoch) == GroupEpoch::JOIN;
         let new = || Draft::new(self, now, StreamsGroup::new(group_id.clone()));
         match self.group(group_id) {
             Some(Group::Streams(group)) => Ok(Draft::new(self, now, group.clone())),
             Some(known @ Group::Classic(group)) if joins && group.is_empty() => {
                 let mut draft = new();
-                draft.records = self.group_tombstones(known, now);
+                draft.records = self.group_tombstones(known);
                 Ok(draft)
             }
-            Some(_) => Err(not_a_streams_group(group_id)),
+            Some(_) => Err(Refusal::wrong_type::<Streams>(group_id)),
             None if joins => Ok(new()),
-            None => {
-                let message = format!("Streams group {group_id} not found.");
-                Err(Refusal::new(ErrorCode::GroupIdNotFound, message))
-            }
+            None => Err(Refusal::not_found("Streams group", group_id)),
         }
     }
-}
-
-pub(super) fn not_a_streams_group(group_id: &str) -> Refusal {
-    Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {group_id} is not a streams group."))
 }
 
 impl Draft<'_> {
@@ -102,25 +95,24 @@ impl Draft<'_> {
         caller: &Caller,
         request: &StreamsGroupHeartbeatRequest,
     ) -> Result<StreamsHeartbeat, Refusal> {
-        let joins = request.member_epoch == 0;
+        let joins = GroupEpoch(request.member_epoch) == GroupEpoch::JOIN;
         let was_empty = self.group.is_empty();
-        let is_new = self.group.topology.is_none();
+        let is_new = self.group.details.topology.is_none();
         let reported = reported_tasks(request);
-        let member = self.find_member(request, reported.as_ref())?;
+        let member = self.find_sender(request, reported.as_ref())?;
         let updated = update(&member, caller, request);
         let bumps_epoch = self.change_member(&member, &updated, request.instance_id.is_some());
         let mut statuses: Vec<Status> = self.stale_topology(&updated).into_iter().collect();
         self.configure(request, reported.as_ref(), bumps_epoch)?;
-        if was_empty && self.settings.first_assignment_delay_ms > 0 {
-            let until = self.after(self.settings.first_assignment_delay_ms);
-            self.group.soft.delay_first_assignment(until);
+        if was_empty && self.settings().first_assignment_delay_ms > 0 {
+            let until = self.after(self.settings().first_assignment_delay_ms);
+            self.group.soft.schedule(until);
         }
         statuses.extend(self.update_target());
         let reconciled = self.reconcile(&updated, reported.as_ref())?;
-        let deadline = self.after(self.settings.session_timeout_ms);
-        self.group.soft.set(&member.id, |timers| timers.session = Some(deadline));
+        self.renew_session(&member.id);
         if request.shutdown_application {
-            self.group.soft.shutdown_by.get_or_insert_with(|| member.id.clone());
+            self.group.soft.details.shutdown_by.get_or_insert_with(|| member.id.clone());
         }
         let is_out_of_sync =
             reported.as_ref().is_some_and(|tasks| !tasks.equals(&reconciled.assigned));
@@ -128,7 +120,7 @@ impl Draft<'_> {
         let partitions = self.endpoints(&member, &reconciled, request.endpoint_information_epoch);
         if is_new {
             // Kafka does not count the first change either.
-            self.group.soft.endpoint_epoch = 0;
+            self.group.soft.details.endpoint_epoch = 0;
         }
         let (problem, missing_topics) = self.topic_problem();
         statuses.extend(problem);
@@ -138,12 +130,12 @@ impl Draft<'_> {
         }
         let mut response = StreamsGroupHeartbeatResponse {
             member_id: reconciled.id.clone(),
-            member_epoch: reconciled.epoch,
+            member_epoch: reconciled.epoch.0,
             heartbeat_interval_ms: self.heartbeat_interval_ms(),
-            task_offset_interval_ms: self.settings.task_offset_interval_ms,
-            acceptable_recovery_lag: self.settings.acceptable_recovery_lag,
+            task_offset_interval_ms: self.settings().task_offset_interval_ms,
+            acceptable_recovery_lag: self.settings().acceptable_recovery_lag,
             status: Some(statuses),
-            endpoint_information_epoch: self.group.soft.endpoint_epoch,
+            endpoint_information_epoch: self.group.soft.details.endpoint_epoch,
             partitions_by_user_endpoint: partitions,
             ..StreamsGroupHeartbeatResponse::default()
         };
@@ -155,6 +147,44 @@ impl Draft<'_> {
         Ok(StreamsHeartbeat { response, missing_topics })
     }
 
+    /// Returns the member's state before this heartbeat, or a new member if it is joining.
+    fn find_sender(
+        &mut self,
+        request: &StreamsGroupHeartbeatRequest,
+        reported: Option<&Tasks>,
+    ) -> Result<Member, Refusal> {
+        let epoch = GroupEpoch(request.member_epoch);
+        let instance_id = request.instance_id.as_deref();
+        // A static member that replaces another does not make the group larger.
+        if epoch == GroupEpoch::JOIN
+            && instance_id.is_none_or(|id| self.group.static_member(id).is_none())
+        {
+            self.group.check_room(&request.member_id, self.config.streams.max_size)?;
+        }
+        self.find_member(&request.member_id, instance_id, epoch, |member| {
+            reported.is_some_and(|tasks| tasks.is_within(&member.assigned))
+        })
+    }
+
+    /// Writes the member's record if it changed. Returns true if the change requires a new
+    /// assignment.
+    fn change_member(&mut self, before: &Member, updated: &Member, is_static: bool) -> bool {
+        let is_new = self.group.member(&updated.id).is_none();
+        if !self.update_member(before, updated) {
+            return false;
+        }
+        let is_relevant = !is_static
+            || before.details.topology_epoch != updated.details.topology_epoch
+            || before.rack_id != updated.rack_id
+            || before.details.client_tags != updated.details.client_tags
+            || before.details.process_id != updated.details.process_id;
+        if is_relevant {
+            let kind = if is_new { CauseKind::MemberJoined } else { CauseKind::MemberRejoined };
+            self.note_member(kind, updated, "");
+        }
+        is_relevant
+    }
+
     /// Returns the heartbeat interval, which is shorter than Kafka's while the group is waiting for
     /// topics, assigning or reconciling.
     fn heartbeat_interval_ms(&self) -> i32 {
@@ -163,14 +193,15 @@ impl Draft<'_> {
             0 => 0,
             since => self.wall_time.saturating_sub(since),
         });
-        let creating_for = self.group.soft.missing_since.map(|since| self.now.millis_since(since));
-        let regular_ms = self.settings.heartbeat_interval_ms;
+        let creating_for =
+            self.group.soft.details.missing_since.map(|since| self.now.millis_since(since));
+        let regular_ms = self.settings().common.heartbeat_interval_ms;
         interval_ms(regular_ms, self.group.members.len(), creating_for.or(rebalancing_for))
     }
 
     fn stale_topology(&self, member: &Member) -> Option<Status> {
-        let group = self.group.topology.as_ref()?.epoch;
-        let own = member.topology_epoch;
+        let group = self.group.details.topology.as_ref()?.epoch;
+        let own = member.details.topology_epoch;
         (own < group).then(|| {
             let detail = format!(
                 "The member's topology epoch {own} is behind the group's topology epoch {group}."
@@ -180,14 +211,14 @@ impl Draft<'_> {
     }
 
     fn topic_problem(&self) -> (Option<Status>, Vec<CreatableTopic>) {
-        let configured = self.group.soft.configured.as_ref();
+        let configured = self.group.soft.details.configured.as_ref();
         configured.map_or_else(Default::default, |configured| {
             (configured.problem.clone(), configured.missing.clone())
         })
     }
 
     fn shutdown_request(&self) -> Option<Status> {
-        let member_id = self.group.soft.shutdown_by.as_ref()?;
+        let member_id = self.group.soft.details.shutdown_by.as_ref()?;
         let detail = format!(
             "Streams group member {member_id} encountered a fatal error and requested a shutdown for the entire \
              application."
@@ -196,9 +227,9 @@ impl Draft<'_> {
     }
 
     fn missing_tags(&self, member: &Member) -> Option<Status> {
-        let is_missing = |tag: &&String| !member.client_tags.contains_key(*tag);
+        let is_missing = |tag: &&String| !member.details.client_tags.contains_key(*tag);
         let missing: Vec<&str> =
-            self.settings.rack_tags.iter().filter(is_missing).map(String::as_str).collect();
+            self.settings().rack_tags.iter().filter(is_missing).map(String::as_str).collect();
         (!missing.is_empty()).then(|| {
             let detail = format!(
                 "Missing required client tags for rack-aware standby assignment: [{}]. Configure them via \
@@ -230,34 +261,26 @@ fn reported_tasks(request: &StreamsGroupHeartbeatRequest) -> Option<Tasks> {
 fn update(member: &Member, caller: &Caller, request: &StreamsGroupHeartbeatRequest) -> Member {
     use ottla_wire::messages::streams_group_member_metadata_value::Endpoint;
     let mut updated = member.clone();
-    if let Some(instance_id) = &request.instance_id {
-        updated.instance_id = Some(instance_id.clone());
-    }
-    if let Some(rack_id) = &request.rack_id {
-        updated.rack_id = Some(rack_id.clone());
-    }
-    if request.rebalance_timeout_ms != -1 {
-        updated.rebalance_timeout_ms = request.rebalance_timeout_ms;
-    }
+    updated.update_client(caller, request.instance_id.as_deref(), request.rack_id.as_deref());
+    updated.update_rebalance_timeout(request.rebalance_timeout_ms);
     if let Some(topology) = &request.topology {
-        updated.topology_epoch = topology.epoch;
+        updated.details.topology_epoch = topology.epoch;
     }
     if let Some(process_id) = &request.process_id {
-        updated.process_id.clone_from(process_id);
+        updated.details.process_id.clone_from(process_id);
     }
     if let Some(tags) = &request.client_tags {
-        updated.client_tags = tags.iter().map(|tag| (tag.key.clone(), tag.value.clone())).collect();
+        updated.details.client_tags =
+            tags.iter().map(|tag| (tag.key.clone(), tag.value.clone())).collect();
     }
     let endpoint = request.user_endpoint.as_ref().map(|endpoint| Endpoint {
         host: endpoint.host.clone(),
         port: endpoint.port,
         ..Endpoint::default()
     });
-    if request.member_epoch == 0 || endpoint.is_some() {
-        updated.endpoint = endpoint;
+    if GroupEpoch(request.member_epoch) == GroupEpoch::JOIN || endpoint.is_some() {
+        updated.details.endpoint = endpoint;
     }
-    updated.client_id.clone_from(&caller.client_id);
-    updated.client_host.clone_from(&caller.client_host);
     updated
 }
 

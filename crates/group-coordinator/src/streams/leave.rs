@@ -2,16 +2,13 @@
 
 use ottla_state_machine::{Decision, Token};
 use ottla_time::MonotonicMillis;
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::draft::Draft;
-use super::heartbeat::{StreamsHeartbeat, not_a_streams_group};
-use super::state::{LEAVE_STATIC, Member};
-use super::tasks::Owned;
-use crate::consumer::Refusal;
+use super::heartbeat::StreamsHeartbeat;
+use super::state::{Draft, Streams, StreamsGroup};
 use crate::coordinator::GroupCoordinator;
-use crate::group::{CauseKind, Group};
+use crate::group::CauseKind;
+use crate::modern::{GroupEpoch, Refusal};
 use crate::request::Response;
 
 impl GroupCoordinator {
@@ -21,27 +18,18 @@ impl GroupCoordinator {
         request: &StreamsGroupHeartbeatRequest,
         now: MonotonicMillis,
     ) -> Result<Decision<Self>, Refusal> {
-        let group_id = &request.group_id;
-        let group = match self.group(group_id) {
-            Some(Group::Streams(group)) => group,
-            Some(_) => return Err(not_a_streams_group(group_id)),
-            None => {
-                let message = format!("Group {group_id} not found.");
-                return Err(Refusal::new(ErrorCode::GroupIdNotFound, message));
-            }
-        };
+        let group = self.modern_group::<Streams>(&request.group_id)?;
+        let member = group.known_member(&request.member_id, request.instance_id.as_deref())?;
         let mut draft = Draft::new(self, now, group.clone());
-        let member = match &request.instance_id {
-            Some(instance_id) => draft.known_static(&request.member_id, instance_id)?,
-            None => draft.known(&request.member_id)?,
-        };
         if request.shutdown_application {
-            draft.group.soft.shutdown_by.get_or_insert_with(|| member.id.clone());
+            draft.group.soft.details.shutdown_by.get_or_insert_with(|| member.id.clone());
         }
-        if request.instance_id.is_some() && request.member_epoch == LEAVE_STATIC {
-            draft.leave_for_a_while(&member);
+        if request.instance_id.is_some()
+            && GroupEpoch(request.member_epoch) == GroupEpoch::LEAVE_STATIC
+        {
+            draft.leave_temporarily(member, member.reserved());
         } else {
-            draft.note_member(CauseKind::MemberLeft, &member, "");
+            draft.note_member(CauseKind::MemberLeft, member, "");
             draft.fence(&member.id);
         }
         let response = StreamsGroupHeartbeatResponse {
@@ -53,30 +41,36 @@ impl GroupCoordinator {
         let response = Response::StreamsGroupHeartbeat(Box::new(heartbeat));
         Ok(draft.into_decision().and_answer(token, response))
     }
+
+    /// Handles a group's expired deadlines.
+    pub(crate) fn expire_streams_group(
+        &self,
+        group: &StreamsGroup,
+        now: MonotonicMillis,
+    ) -> Decision<Self> {
+        let mut draft = Draft::new(self, now, group.clone());
+        for member_id in draft.expire_timers() {
+            draft.fence(&member_id);
+        }
+        let has_delay_ended = draft.group.soft.take_scheduled(now);
+        if has_delay_ended
+            && !draft.group.is_empty()
+            && draft.group.soft.details.configured.is_some()
+        {
+            draft.update_target();
+        }
+        draft.group.soft.find_wake();
+        draft.into_decision()
+    }
 }
 
 impl Draft<'_> {
-    /// Marks a static member as having left temporarily. Until its session expires, its tasks are
-    /// reserved for the next member with the same instance ID.
-    fn leave_for_a_while(&mut self, member: &Member) {
-        let active = member.assigned.active.keys().map(|task| (task.clone(), 0)).collect();
-        self.write_current(&Member {
-            epoch: LEAVE_STATIC,
-            assigned: Owned { active, ..member.assigned.clone() },
-            revoking: Owned::default(),
-            ..member.clone()
+    /// Removes a member. Each removal bumps the group epoch, without checking the topics again.
+    fn fence(&mut self, member_id: &str) {
+        self.remove_members([member_id], |draft| {
+            let group = &draft.group;
+            let configs = group.details.assignment_configs.clone();
+            draft.write_next_epoch(group.metadata_hash, group.details.validated_topology, &configs);
         });
-    }
-
-    /// Removes a member. Its tasks are reassigned on the next heartbeat from another member.
-    pub(super) fn fence(&mut self, member_id: &str) {
-        self.forget_member(member_id);
-        let configs = self.group.assignment_configs.clone();
-        self.write_epoch(self.group.metadata_hash, self.group.validated_topology, &configs);
-        if self.group.is_empty() {
-            // Nothing is left to assign. Use timestamp zero, as in a new group, so that the next
-            // member does not wait for the assignment interval.
-            self.write_target_epoch(0);
-        }
     }
 }

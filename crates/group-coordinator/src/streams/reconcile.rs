@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_wire::ErrorCode;
 
-use super::state::{Member, MemberState, StreamsGroup};
+use super::state::{Member, StreamsGroup};
 use super::tasks::{Owned, TaskId, Tasks};
-use crate::consumer::Refusal;
+use crate::modern::{GroupEpoch, MemberState, Refusal};
 
 /// Input for the reconciliation of one member.
 pub(super) struct Reconciliation<'a> {
@@ -35,7 +35,7 @@ impl Reconciliation<'_> {
         match member.state {
             MemberState::Stable if member.epoch == self.group.target_epoch => Ok(member.clone()),
             MemberState::Unrevoked if self.still_has(&member.revoking) => Ok(member.clone()),
-            MemberState::Unrevoked => Ok(self.next_step(member, member.epoch.saturating_add(1))),
+            MemberState::Unrevoked => Ok(self.next_step(member, member.epoch.next())),
             MemberState::Stable | MemberState::Unreleased => {
                 Ok(self.next_step(member, member.epoch))
             }
@@ -54,7 +54,7 @@ impl Reconciliation<'_> {
         self.reported.is_none_or(|reported| reported.overlaps(owned))
     }
 
-    fn next_step(&self, member: &Member, epoch: i32) -> Member {
+    fn next_step(&self, member: &Member, epoch: GroupEpoch) -> Member {
         let assigned = &member.assigned;
         let mut waits = false;
         let mut is_free = |is_taken: bool| {
@@ -126,7 +126,7 @@ impl Reconciliation<'_> {
         &self,
         assigned: &Owned,
         mut is_free: impl FnMut(&TaskId) -> bool,
-    ) -> Change<BTreeMap<TaskId, i32>> {
+    ) -> Change<BTreeMap<TaskId, GroupEpoch>> {
         let wanted = &self.target.active;
         let (kept, lost): (BTreeMap<_, _>, BTreeMap<_, _>) =
             assigned.active.clone().into_iter().partition(|(task, _)| wanted.contains(task));
@@ -145,25 +145,26 @@ impl Reconciliation<'_> {
     }
 
     fn is_standby_taken(&self, member: &Member, task: &TaskId) -> bool {
-        let runs_here = self.group.owner_process(task) == Some(member.process_id.as_str());
+        let runs_here = self.group.owner_process(task) == Some(member.details.process_id.as_str());
         runs_here && !member.assigned.active.contains_key(task)
-            || self.group.has_standby_on(&member.process_id, task)
+            || self.group.has_standby_on(&member.details.process_id, task)
             || self.has_other_warmup(member, task)
     }
 
     fn is_warmup_taken(&self, member: &Member, task: &TaskId) -> bool {
-        self.group.owner_process(task) == Some(member.process_id.as_str())
+        self.group.owner_process(task) == Some(member.details.process_id.as_str())
             || self.has_other_standby(member, task)
-            || self.group.has_warmup_on(&member.process_id, task)
+            || self.group.has_warmup_on(&member.details.process_id, task)
     }
 
     fn has_other_standby(&self, member: &Member, task: &TaskId) -> bool {
         !member.assigned.standby.contains(task)
-            && self.group.has_standby_on(&member.process_id, task)
+            && self.group.has_standby_on(&member.details.process_id, task)
     }
 
     fn has_other_warmup(&self, member: &Member, task: &TaskId) -> bool {
-        !member.assigned.warmup.contains(task) && self.group.has_warmup_on(&member.process_id, task)
+        !member.assigned.warmup.contains(task)
+            && self.group.has_warmup_on(&member.details.process_id, task)
     }
 }
 

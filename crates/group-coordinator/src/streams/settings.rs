@@ -5,24 +5,30 @@ use std::collections::BTreeMap;
 
 use ottla_metadata::config::list_items;
 
+use super::state::Streams;
 use crate::config::Config;
-use crate::group::Metadata;
+use crate::group::{GroupSettings, Metadata};
+use crate::modern::Protocol;
 
 /// Names of the settings that are recorded with each group epoch.
 const STANDBY_REPLICAS: &str = "num.standby.replicas";
 const RACK_TAGS: &str = "rack.aware.assignment.tags";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct StreamsSettings {
-    pub(super) session_timeout_ms: i32,
-    pub(super) heartbeat_interval_ms: i32,
-    pub(super) assignment_interval_ms: i32,
+pub(crate) struct StreamsSettings {
+    pub(super) common: GroupSettings,
     pub(super) first_assignment_delay_ms: i32,
     pub(super) task_offset_interval_ms: i32,
     pub(super) acceptable_recovery_lag: i64,
     pub(super) standby_replicas: i32,
     /// Client tags that members must have. Kafka 4.4 only checks for their presence.
     pub(super) rack_tags: Vec<String>,
+}
+
+impl AsRef<GroupSettings> for StreamsSettings {
+    fn as_ref(&self) -> &GroupSettings {
+        &self.common
+    }
 }
 
 impl StreamsSettings {
@@ -32,20 +38,15 @@ impl StreamsSettings {
         let number = |key: &str, default: i32| {
             own(key).and_then(|value| value.trim().parse().ok()).unwrap_or(default)
         };
-        let interval_ms = metadata.broker_number(
-            config.consumer.broker_id,
-            "group.streams.assignment.interval.ms",
-            defaults.assignment_interval_ms,
-        );
+        let common = GroupSettings {
+            session_timeout_ms: defaults.session_timeout_ms,
+            heartbeat_interval_ms: defaults.heartbeat_interval_ms,
+            assignment_interval_ms: defaults.assignment_interval_ms,
+        };
         let lag = own("streams.acceptable.recovery.lag").and_then(|lag| lag.trim().parse().ok());
         let tags = own("streams.rack.aware.assignment.tags");
         Self {
-            session_timeout_ms: number("streams.session.timeout.ms", defaults.session_timeout_ms),
-            heartbeat_interval_ms: number(
-                "streams.heartbeat.interval.ms",
-                defaults.heartbeat_interval_ms,
-            ),
-            assignment_interval_ms: number("streams.assignment.interval.ms", interval_ms),
+            common: metadata.settings(Streams::NAME, group_id, config.consumer.broker_id, common),
             first_assignment_delay_ms: number(
                 "streams.initial.rebalance.delay.ms",
                 defaults.initial_rebalance_delay_ms,

@@ -2,7 +2,7 @@
 
 use ottla_wire::messages::streams_group_heartbeat_response::Status;
 
-use crate::consumer::Refusal;
+use crate::modern::Refusal;
 
 /// Codes of a [`Status`].
 pub(in crate::streams) const STALE_TOPOLOGY: i8 = 0;

@@ -2,56 +2,35 @@
 //! incrementally.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use ottla_state_machine::Millis;
 use ottla_wire::messages::streams_group_heartbeat_response::Status;
 
-use super::draft::Draft;
 use super::reconcile::Reconciliation;
-use super::state::{Member, MemberState, TaskOffsets};
+use super::state::{Draft, Member, TaskOffsets};
 use super::status::{ASSIGNMENT_DELAYED, status};
 use super::sticky::{GroupSpec, MemberSpec, SubtopologySpec, assign};
 use super::tasks::Tasks;
 use super::topology::Configured;
-use crate::consumer::Refusal;
+use crate::modern::{Refusal, TargetUpdate};
 
 impl Draft<'_> {
     /// Computes a new target assignment if the group has a new epoch. Returns a status if the
     /// assignment is delayed.
     pub(super) fn update_target(&mut self) -> Option<Status> {
-        if self.group.soft.first_assignment_at.is_some_and(|at| at > self.now) {
+        if self.group.soft.scheduled_at.is_some_and(|at| at > self.now) {
             let detail = "Assignment delayed due to the configured initial rebalance delay.";
             return Some(status(ASSIGNMENT_DELAYED, detail));
         }
-        if self.group.target_epoch >= self.group.epoch {
-            return None;
-        }
-        if !self.may_assign() {
+        if self.update_target_with(Self::assign) == TargetUpdate::Delayed {
             let detail = "Assignment delayed due to the configured assignment interval.";
             return Some(status(ASSIGNMENT_DELAYED, detail));
         }
-        for (member_id, target) in self.assign() {
-            let known = self.group.target.get(&member_id);
-            if known.is_none_or(|known| **known != target) {
-                self.write_target(&member_id, &target);
-            }
-        }
-        self.write_target_epoch(self.wall_time);
         None
-    }
-
-    fn may_assign(&self) -> bool {
-        let interval_ms = Millis::from(self.settings.assignment_interval_ms);
-        let since = self.group.target_since;
-        // Zero means there is no assignment. A future timestamp means that the wall clock was set
-        // back.
-        since == 0 || !(0..interval_ms).contains(&self.wall_time.saturating_sub(since))
     }
 
     /// Computes each member's tasks. No tasks are assigned until the topics are ready.
     fn assign(&self) -> BTreeMap<String, Tasks> {
-        let configured = self.group.soft.configured.as_deref();
+        let configured = self.group.soft.details.configured.as_deref();
         match configured.filter(|configured| configured.is_ready()) {
             Some(configured) => self.run_assignor(configured),
             None => self.group.members.keys().map(|id| (id.clone(), Tasks::default())).collect(),
@@ -61,10 +40,10 @@ impl Draft<'_> {
     fn run_assignor(&self, configured: &Configured) -> BTreeMap<String, Tasks> {
         let no_offsets = TaskOffsets::default();
         let members = self.group.members.values().map(|member| {
-            let offsets = self.group.soft.task_offsets.get(&member.id);
+            let offsets = self.group.soft.details.task_offsets.get(&member.id);
             MemberSpec {
                 id: &member.id,
-                process_id: &member.process_id,
+                process_id: &member.details.process_id,
                 active: member.assigned.active.keys().collect(),
                 standby: &member.assigned.standby,
                 offsets: offsets.map_or(&no_offsets.offsets, |offsets| &offsets.offsets),
@@ -77,7 +56,7 @@ impl Draft<'_> {
         assign(&GroupSpec {
             members: members.collect(),
             subtopologies: subtopologies.collect(),
-            standby_replicas: usize::try_from(self.settings.standby_replicas).unwrap_or(0),
+            standby_replicas: usize::try_from(self.settings().standby_replicas).unwrap_or(0),
         })
     }
 
@@ -86,18 +65,11 @@ impl Draft<'_> {
         &mut self,
         member: &Member,
         reported: Option<&Tasks>,
-    ) -> Result<Arc<Member>, Refusal> {
+    ) -> Result<Member, Refusal> {
         let target = self.group.target_of(&member.id);
         let reconciliation = Reconciliation { group: &self.group, target: &target, reported };
         let next = reconciliation.of(member)?;
-        if next == *member {
-            return Ok(Arc::new(next));
-        }
-        self.write_current(&next);
-        // A member must revoke tasks within its rebalance timeout.
-        let deadline = self.after(next.rebalance_timeout_ms);
-        let revocation = (next.state == MemberState::Unrevoked).then_some((deadline, next.epoch));
-        self.group.soft.set(&next.id, |timers| timers.revocation = revocation);
-        Ok(Arc::new(next))
+        self.update_current(member, &next);
+        Ok(next)
     }
 }

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::modern::GroupEpoch;
+
 /// A task: one partition of a subtopology.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct TaskId {
@@ -23,7 +25,7 @@ pub(crate) struct Tasks {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Owned {
     /// Each with the epoch in which it was assigned.
-    pub(crate) active: BTreeMap<TaskId, i32>,
+    pub(crate) active: BTreeMap<TaskId, GroupEpoch>,
     pub(crate) standby: BTreeSet<TaskId>,
     pub(crate) warmup: BTreeSet<TaskId>,
 }

@@ -5,8 +5,7 @@ use ottla_wire::messages::streams_group_heartbeat_request::{TaskIds, Topology};
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
 use super::heartbeat::StreamsHeartbeat;
-use super::state::LEAVE_STATIC;
-use crate::consumer::Refusal;
+use crate::modern::{GroupEpoch, Refusal};
 use crate::request::Response;
 
 /// Checks the fields of a request, in Kafka's order.
@@ -17,7 +16,7 @@ pub(crate) fn validate_heartbeat(request: &StreamsGroupHeartbeatRequest) -> Resu
     let is_blank = |text: Option<&str>| text.is_some_and(|text| text.trim().is_empty());
     let regexes = request.topology.iter().flat_map(|topology| &topology.subtopologies);
     let lists = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
-    let epoch = request.member_epoch;
+    let epoch = GroupEpoch(request.member_epoch);
     require(
         regexes.clone().all(|subtopology| subtopology.source_topic_regex.is_empty()),
         "Regular expressions for source topics are not supported yet.",
@@ -26,11 +25,11 @@ pub(crate) fn validate_heartbeat(request: &StreamsGroupHeartbeatRequest) -> Resu
     require(!is_blank(Some(&request.group_id)), "GroupId can't be empty.")?;
     require(!is_blank(request.instance_id.as_deref()), "InstanceId can't be empty.")?;
     require(!is_blank(request.rack_id.as_deref()), "RackId can't be empty.")?;
-    if epoch == 0 {
+    if epoch == GroupEpoch::JOIN {
         validate_join(request)?;
-    } else if epoch == LEAVE_STATIC {
+    } else if epoch == GroupEpoch::LEAVE_STATIC {
         require(request.instance_id.is_some(), "InstanceId can't be null.")?;
-    } else if epoch < LEAVE_STATIC {
+    } else if epoch < GroupEpoch::LEAVE_STATIC {
         let message = format!("MemberEpoch is {epoch}, but must be greater than or equal to -2.");
         require(false, &message)?;
     }
@@ -40,7 +39,7 @@ pub(crate) fn validate_heartbeat(request: &StreamsGroupHeartbeatRequest) -> Resu
         "If one task-type is non-null, all must be non-null.",
     )?;
     require(
-        epoch == 0 || request.topology.is_none(),
+        epoch == GroupEpoch::JOIN || request.topology.is_none(),
         "Topology can only be provided when (re-)joining.",
     )
 }

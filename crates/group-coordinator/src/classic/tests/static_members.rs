@@ -150,7 +150,7 @@ fn wait_for_static_members_is_not_a_busy_loop() {
     while harness.state() != "Empty" {
         let deadline = harness.runner.next_deadline().expect("sessions end");
         assert!(looks < 200, "looks again and again");
-        let left = (deadline - harness.now).max(0) as i32;
+        let left = deadline.millis_since(harness.now).max(0) as i32;
         harness.pass(left);
         looks += 1;
     }

@@ -13,8 +13,9 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ErrorCode, Uuid};
 
-use crate::consumer::state::{Assignment, Member};
+use crate::consumer::state::Member;
 use crate::group::Metadata;
+use crate::modern::Assignment;
 
 /// Protocol type of Kafka's consumers.
 pub(in crate::consumer) const PROTOCOL_TYPE: &str = "consumer";
@@ -41,7 +42,8 @@ pub(in crate::consumer) fn assignment_of(
     member: &Member,
     metadata: &Metadata,
 ) -> Result<Bytes, ErrorCode> {
-    let classic = member.classic.as_ref().and_then(|classic| classic.supported_protocols.first());
+    let classic =
+        member.details.classic.as_ref().and_then(|classic| classic.supported_protocols.first());
     let protocol = classic.ok_or(ErrorCode::UnknownServerError)?;
     let topics = member.assigned.iter();
     write(

@@ -22,12 +22,11 @@ use ottla_wire::messages::{
 
 use super::embedded::{self, PROTOCOL_TYPE};
 use crate::config::Migration;
-use crate::consumer::draft::Draft;
 use crate::consumer::heartbeat::random_member_id;
-use crate::consumer::state::ConsumerGroup;
-use crate::consumer::state::{Member, MemberState};
+use crate::consumer::state::{ConsumerGroup, Draft, Member};
 use crate::coordinator::GroupCoordinator;
 use crate::group::CauseKind;
+use crate::modern::{GroupEpoch, MemberState};
 use crate::request::{Caller, Response};
 
 /// First version in which a dynamic member must join with an ID issued by the coordinator.
@@ -54,7 +53,9 @@ impl GroupCoordinator {
         let is_new = request.member_id.is_empty();
         let member_id = if is_new { random_member_id(caller) } else { request.member_id.clone() };
         let mut draft = Draft::new(self, now, group.clone());
-        draft.check_room(&member_id).map_err(|refusal| refusal.code)?;
+        group
+            .check_room(&member_id, self.config().consumer.max_size)
+            .map_err(|refusal| refusal.code)?;
         let names = request.protocols.iter().map(|protocol| protocol.name.as_str());
         if request.protocol_type != PROTOCOL_TYPE || !group.supports_classic(names) {
             return Err(ErrorCode::InconsistentGroupProtocol);
@@ -66,7 +67,7 @@ impl GroupCoordinator {
         let (member, downgrades) = draft.join_classic(&member_id, caller, request)?;
         let response = JoinGroupResponse {
             member_id,
-            generation_id: member.epoch,
+            generation_id: member.epoch.0,
             protocol_type: Some(PROTOCOL_TYPE.to_owned()),
             protocol_name: member.classic_protocol().map(str::to_owned),
             ..JoinGroupResponse::default()
@@ -84,7 +85,7 @@ impl GroupCoordinator {
     ) -> Result<Decision<Self>, ErrorCode> {
         let instance_id = request.group_instance_id.as_deref();
         let member = group.classic_member(&request.member_id, instance_id)?;
-        if request.generation_id != member.epoch {
+        if GroupEpoch(request.generation_id) != member.epoch {
             return Err(ErrorCode::IllegalGeneration);
         }
         let is_other = |requested: &Option<String>, known: &str| {
@@ -129,7 +130,7 @@ impl GroupCoordinator {
     ) -> Result<(ErrorCode, Decision<Self>), ErrorCode> {
         let instance_id = request.group_instance_id.as_deref();
         let member = group.classic_member(&request.member_id, instance_id)?;
-        if request.generation_id != member.epoch {
+        if GroupEpoch(request.generation_id) != member.epoch {
             return Err(ErrorCode::IllegalGeneration);
         }
         let mut draft = Draft::new(self, now, group.clone());
@@ -183,16 +184,7 @@ impl ConsumerGroup {
         member_id: &str,
         instance_id: Option<&str>,
     ) -> Result<Arc<Member>, ErrorCode> {
-        let member = match instance_id {
-            None => self.member(member_id).ok_or(ErrorCode::UnknownMemberId)?,
-            Some(instance_id) => {
-                let known = self.static_member(instance_id).ok_or(ErrorCode::UnknownMemberId)?;
-                if known.id != member_id {
-                    return Err(ErrorCode::FencedInstanceId);
-                }
-                known
-            }
-        };
+        let member = self.known_member(member_id, instance_id).map_err(|refusal| refusal.code)?;
         if member.uses_classic_protocol() {
             Ok(Arc::clone(member))
         } else {
@@ -232,7 +224,7 @@ impl Draft<'_> {
         if !downgrades {
             self.update_target();
         }
-        let must_rebalance = downgrades && self.group.target_epoch < self.group.epoch;
+        let must_rebalance = downgrades && self.group.is_assigning();
         let member = if must_rebalance {
             Arc::new(updated)
         } else {
@@ -255,18 +247,16 @@ impl Draft<'_> {
         member_id: &str,
         request: &JoinGroupRequest,
     ) -> Result<Member, ErrorCode> {
-        let known = self.member(member_id).map(Arc::unwrap_or_clone);
-        let fresh = || Member::new(member_id.to_owned());
         let Some(instance_id) = request.group_instance_id.as_deref() else {
-            return Ok(known.unwrap_or_else(fresh));
+            return Ok(self.group.member_or_new(member_id));
         };
         if !request.member_id.is_empty() {
-            let known = self.known_static(member_id, instance_id);
+            let known = self.group.known_member(member_id, Some(instance_id)).cloned();
             return known.map(Arc::unwrap_or_clone).map_err(|refusal| refusal.code);
         }
         match self.group.static_member(instance_id).cloned() {
             Some(former) => Ok(self.replace_static(&former, member_id)),
-            None => Ok(known.unwrap_or_else(fresh)),
+            None => Ok(self.group.member_or_new(member_id)),
         }
     }
 
@@ -291,7 +281,7 @@ impl Draft<'_> {
     }
 
     fn classic_session(&self, member: &Member) -> MonotonicMillis {
-        self.after(member.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms))
+        self.after(member.details.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms))
     }
 }
 
@@ -301,20 +291,12 @@ fn update(
     request: &JoinGroupRequest,
     subscription: &ConsumerProtocolSubscription,
 ) {
-    if let Some(instance_id) = &request.group_instance_id {
-        member.instance_id = Some(instance_id.clone());
-    }
-    if let Some(rack_id) = subscription.rack_id.as_ref().filter(|rack_id| !rack_id.is_empty()) {
-        member.rack_id = Some(rack_id.clone());
-    }
-    if request.rebalance_timeout_ms != -1 {
-        member.rebalance_timeout_ms = request.rebalance_timeout_ms;
-    }
-    member.topics = subscription.topics.iter().cloned().collect();
+    let rack_id = subscription.rack_id.as_deref().filter(|rack_id| !rack_id.is_empty());
+    member.update_client(caller, request.group_instance_id.as_deref(), rack_id);
+    member.update_rebalance_timeout(request.rebalance_timeout_ms);
+    member.details.topics = subscription.topics.iter().cloned().collect();
     // The classic protocol does not support server-side regular expressions.
-    member.regex = Some(String::new());
-    member.client_id.clone_from(&caller.client_id);
-    member.client_host.clone_from(&caller.client_host);
+    member.details.regex = Some(String::new());
     let mut names = BTreeSet::new();
     let protocols =
         request.protocols.iter().filter(|protocol| names.insert(&protocol.name)).map(|protocol| {
@@ -324,7 +306,7 @@ fn update(
                 ..ClassicProtocol::default()
             }
         });
-    member.classic = Some(ClassicMemberMetadata {
+    member.details.classic = Some(ClassicMemberMetadata {
         session_timeout_ms: request.session_timeout_ms,
         supported_protocols: protocols.collect(),
         ..ClassicMemberMetadata::default()

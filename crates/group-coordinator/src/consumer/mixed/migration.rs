@@ -16,12 +16,10 @@ use ottla_wire::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscript
 
 use super::embedded;
 use crate::classic::{self, ClassicGroup};
-use crate::consumer::draft::Draft;
-use crate::consumer::refusal::Refusal;
-use crate::consumer::state::ConsumerGroup;
-use crate::consumer::state::{Assignment, Member, State};
+use crate::consumer::state::{Consumer, ConsumerDetails, ConsumerGroup, Draft, Member, State};
 use crate::coordinator::GroupCoordinator;
 use crate::group::CauseKind;
+use crate::modern::{Assignment, GroupEpoch, Refusal, TopicProtocol};
 use crate::record::Record;
 
 impl GroupCoordinator {
@@ -39,8 +37,8 @@ impl GroupCoordinator {
         }
         self.check_upgrade(classic)?;
         let reason = "a member using the consumer protocol joined a classic group";
-        draft.causes.push(CauseKind::Upgraded.without_member(reason));
-        let generation = classic.generation();
+        draft.note(CauseKind::Upgraded, reason);
+        let generation = GroupEpoch(classic.generation());
         let mut members = Vec::new();
         for member in classic.members() {
             members.push(draft.upgraded(classic, member)?);
@@ -53,11 +51,11 @@ impl GroupCoordinator {
         for (member, target) in &members {
             draft.write_target(&member.id, target);
         }
-        draft.write_target_epoch(generation, 0);
+        draft.write_target_epoch(0);
         for (member, _) in &members {
             draft.write_current(member);
             let session_ms =
-                member.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms);
+                member.details.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms);
             let session = draft.after(session_ms);
             draft.group.soft.set(&member.id, |timers| timers.session = Some(session));
         }
@@ -69,7 +67,7 @@ impl GroupCoordinator {
     /// partitions, returns a hash that matches no metadata, which forces a new assignment.
     fn assigned_topics_hash(&self, group: &ConsumerGroup, members: &[(Member, Assignment)]) -> i64 {
         let metadata = self.metadata();
-        let topics = group.subscribed_topics();
+        let topics = Consumer::subscribed_topics(group);
         let is_whole = topics.iter().filter_map(|topic| metadata.id_of(topic)).all(|topic| {
             let assigned: BTreeSet<i32> = members
                 .iter()
@@ -112,7 +110,7 @@ impl Draft<'_> {
     ) -> Result<(Member, Assignment), Refusal> {
         let malformed =
             |_| cannot_upgrade(&classic.id, "the embedded consumer protocol is malformed");
-        let generation = classic.generation();
+        let generation = GroupEpoch(classic.generation());
         let target = if member.assignment.is_empty() {
             Assignment::new()
         } else {
@@ -143,18 +141,22 @@ impl Draft<'_> {
             metadata: protocol.metadata.clone(),
             ..ClassicProtocol::default()
         });
-        let upgraded = Member {
-            instance_id: member.instance_id.clone(),
-            rack_id: subscription.rack_id.filter(|rack_id| !rack_id.is_empty()),
-            client_id: member.client_id.clone(),
-            client_host: member.client_host.clone(),
+        let details = ConsumerDetails {
             topics: subscription.topics.into_iter().collect(),
-            rebalance_timeout_ms: member.rebalance_timeout_ms,
             classic: Some(ClassicMemberMetadata {
                 session_timeout_ms: member.session_timeout_ms,
                 supported_protocols: protocols.collect(),
                 ..ClassicMemberMetadata::default()
             }),
+            ..ConsumerDetails::default()
+        };
+        let upgraded = Member {
+            instance_id: member.instance_id.clone(),
+            rack_id: subscription.rack_id.filter(|rack_id| !rack_id.is_empty()),
+            client_id: member.client_id.clone(),
+            client_host: member.client_host.clone(),
+            rebalance_timeout_ms: member.rebalance_timeout_ms,
+            details,
             epoch: generation,
             previous_epoch: generation,
             assigned: owned.collect(),
@@ -203,7 +205,7 @@ impl Draft<'_> {
         // rejoin rather than fenced.
         let mut classic = ClassicGroup::downgraded(
             self.group.id.clone(),
-            self.epoch_before,
+            self.epoch_before.0,
             downgraded.collect(),
             self.wall_time,
         );
@@ -222,7 +224,7 @@ impl Draft<'_> {
                 embedded::write(topics, &metadata, self.metadata).unwrap_or_else(|_| Bytes::new());
             classic.assign(&member.id, assignment);
         }
-        self.forget_group();
+        self.records.extend(self.group.tombstones());
         let mut draft = classic::Draft::new(self.config, self.now, self.wall_time, classic);
         self.causes.into_iter().for_each(|cause| draft.note(cause));
         draft.note(
@@ -241,7 +243,7 @@ impl Draft<'_> {
     }
 
     fn downgraded(&self, member: &Member) -> classic::Member {
-        let classic = member.classic.as_ref();
+        let classic = member.details.classic.as_ref();
         let protocols = classic.into_iter().flat_map(|classic| &classic.supported_protocols);
         let session_timeout_ms = classic.map_or(0, |classic| classic.session_timeout_ms);
         classic::Member {

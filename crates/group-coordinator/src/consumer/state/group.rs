@@ -1,19 +1,15 @@
-//! The state of a consumer group: its members, target assignment and current assignment.
-//!
-//! Hard state comes from records and is changed only by [`ConsumerGroup::apply`]. [`SoftState`] may
-//! be lost on restart. Everything is held in persistent maps, so a decision can work on a cheap
-//! copy.
+//! The state that is specific to consumer groups.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use ottla_state_machine::Millis;
-use ottla_time::MonotonicMillis;
 use ottla_wire::{TopicIdPartition, Uuid};
 
-use super::member::{Assignment, Member};
-use super::soft_state::SoftState;
+use super::member::Member;
+use crate::modern::ModernGroup;
+use crate::request::VisibleTopics;
 
 /// Consumer group state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -53,22 +49,11 @@ pub(crate) struct Resolved {
 /// Number of members that share each value of a property.
 pub(in crate::consumer) type Counts = OrdMap<String, usize>;
 
-/// A consumer group with its hard and soft state.
-#[derive(Clone, Debug)]
-#[cfg_attr(test, derive(PartialEq))]
-pub(crate) struct ConsumerGroup {
-    pub(crate) id: String,
-    pub(in crate::consumer) epoch: i32,
-    /// Hash of the subscribed topics at the last group epoch.
-    pub(in crate::consumer) metadata_hash: i64,
-    pub(in crate::consumer) target_epoch: i32,
-    /// Wall-clock time at which the target assignment was computed, or zero if it is unknown or
-    /// there is none.
-    pub(in crate::consumer) target_since: Millis,
-    pub(in crate::consumer) target: OrdMap<String, Arc<Assignment>>,
-    pub(in crate::consumer) members: OrdMap<String, Arc<Member>>,
-    /// Member ids by group instance id.
-    pub(in crate::consumer) static_members: OrdMap<String, String>,
+pub(crate) type ConsumerGroup = ModernGroup<Consumer>;
+
+/// The hard state that is specific to consumer groups.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Consumer {
     /// Owner of each partition, including partitions pending revocation.
     pub(in crate::consumer) owners: OrdMap<TopicIdPartition, Arc<str>>,
     pub(in crate::consumer) resolved: OrdMap<String, Arc<Resolved>>,
@@ -82,67 +67,27 @@ pub(crate) struct ConsumerGroup {
     pub(in crate::consumer) classic_members: usize,
     /// Whether the log holds an obsolete record, written by Kafka before 4.1, that must be deleted.
     pub(in crate::consumer) has_partition_metadata: bool,
-    pub(in crate::consumer) soft: SoftState,
+}
+
+/// The soft state that is specific to consumer groups.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ConsumerSoftState {
+    /// The topics that the sender of the last heartbeat is authorized to describe. Regular
+    /// expressions match only these topics.
+    pub(in crate::consumer) visible_topics: VisibleTopics,
 }
 
 impl ConsumerGroup {
-    pub(crate) fn new(id: String) -> Self {
-        Self {
-            id,
-            epoch: 1,
-            metadata_hash: 0,
-            target_epoch: 1,
-            target_since: 0,
-            target: OrdMap::new(),
-            members: OrdMap::new(),
-            static_members: OrdMap::new(),
-            owners: OrdMap::new(),
-            resolved: OrdMap::new(),
-            topics: Counts::new(),
-            regexes: Counts::new(),
-            assignors: Counts::new(),
-            classic_protocols: Counts::new(),
-            classic_members: 0,
-            has_partition_metadata: false,
-            soft: SoftState::default(),
-        }
-    }
-
     pub(crate) fn state(&self) -> State {
         if self.members.is_empty() {
             State::Empty
-        } else if self.epoch > self.target_epoch {
+        } else if self.is_assigning() {
             State::Assigning
-        } else if self.members.values().all(|member| member.is_reconciled_to(self.target_epoch)) {
+        } else if self.is_reconciled() {
             State::Stable
         } else {
             State::Reconciling
         }
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.members.is_empty()
-    }
-
-    pub(crate) fn wake_at(&self) -> Option<MonotonicMillis> {
-        self.soft.wake_at()
-    }
-
-    pub(crate) fn set_soft(&mut self, soft: SoftState) {
-        self.soft = soft;
-    }
-
-    pub(in crate::consumer) fn member(&self, member_id: &str) -> Option<&Arc<Member>> {
-        self.members.get(member_id)
-    }
-
-    pub(in crate::consumer) fn static_member(&self, instance_id: &str) -> Option<&Arc<Member>> {
-        self.member(self.static_members.get(instance_id)?)
-    }
-
-    /// Returns a member's target assignment.
-    pub(in crate::consumer) fn target_of(&self, member_id: &str) -> Arc<Assignment> {
-        self.target.get(member_id).cloned().unwrap_or_default()
     }
 
     /// Returns true if a member other than `member_id` owns the partition.
@@ -152,48 +97,43 @@ impl ConsumerGroup {
         partition: i32,
         member_id: &str,
     ) -> bool {
-        self.owners
+        self.details
+            .owners
             .get(&TopicIdPartition::new(topic, partition))
             .is_some_and(|owner| **owner != *member_id)
     }
 
     /// Returns true if a member subscribes to the topic.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
-        self.topics.contains_key(topic)
-            || self.resolved.values().any(|resolved| resolved.topics.contains(topic))
-    }
-
-    /// Returns the topics that the group subscribes to, by name or by regular expression.
-    pub(in crate::consumer) fn subscribed_topics(&self) -> BTreeSet<&str> {
-        let matched = self.resolved.values().flat_map(|resolved| &resolved.topics);
-        self.topics.keys().chain(matched).map(String::as_str).collect()
+        self.details.topics.contains_key(topic)
+            || self.details.resolved.values().any(|resolved| resolved.topics.contains(topic))
     }
 
     /// Returns the topics that a member subscribes to, by name or by regular expression.
     pub(in crate::consumer) fn topics_of<'a>(&'a self, member: &'a Member) -> BTreeSet<&'a str> {
-        let resolved = member.regex().and_then(|regex| self.resolved.get(regex));
+        let resolved = member.regex().and_then(|regex| self.details.resolved.get(regex));
         let matched = resolved.into_iter().flat_map(|resolved| &resolved.topics);
-        member.topics.iter().chain(matched).map(String::as_str).collect()
+        member.details.topics.iter().chain(matched).map(String::as_str).collect()
     }
 
     /// Counts the members that subscribe with this regular expression.
     pub(in crate::consumer) fn regex_subscribers(&self, regex: &str) -> usize {
-        self.regexes.get(regex).copied().unwrap_or(0)
+        self.details.regexes.get(regex).copied().unwrap_or(0)
     }
 
     /// Returns true if all members subscribe to the same topics.
     pub(in crate::consumer) fn is_homogeneous(&self) -> bool {
         let members = self.members.len();
-        match self.regexes.values().next() {
-            None => self.topics.values().all(|count| *count == members),
-            Some(count) => *count == members && self.topics.is_empty(),
+        match self.details.regexes.values().next() {
+            None => self.details.topics.values().all(|count| *count == members),
+            Some(count) => *count == members && self.details.topics.is_empty(),
         }
     }
 
     /// Returns the assignor requested by the most members. Ties are broken alphabetically.
     pub(in crate::consumer) fn preferred_assignor(&self) -> Option<&str> {
-        let most = self.assignors.values().copied().max()?;
-        let winner = self.assignors.iter().find(|(_, count)| **count == most)?;
+        let most = self.details.assignors.values().copied().max()?;
+        let winner = self.details.assignors.iter().find(|(_, count)| **count == most)?;
         Some(winner.0)
     }
 
@@ -204,7 +144,7 @@ impl ConsumerGroup {
             let assigned = member.assigned.get(topic);
             partitions.iter().any(|partition| {
                 !assigned.is_some_and(|assigned| assigned.contains_key(partition))
-                    && self.owners.contains_key(&TopicIdPartition::new(*topic, *partition))
+                    && self.details.owners.contains_key(&TopicIdPartition::new(*topic, *partition))
             })
         })
     }
@@ -218,12 +158,13 @@ impl ConsumerGroup {
             return names.next().is_some();
         }
         names.any(|name| {
-            self.classic_protocols.get(name).copied().unwrap_or(0) == self.classic_members
+            self.details.classic_protocols.get(name).copied().unwrap_or(0)
+                == self.details.classic_members
         })
     }
 
     pub(in crate::consumer) fn uses_classic_protocol_only(&self) -> bool {
-        self.classic_members == self.members.len()
+        self.details.classic_members == self.members.len()
     }
 
     /// Returns the partition numbers that each member owns, ignoring topics.
@@ -231,21 +172,5 @@ impl ConsumerGroup {
     pub(crate) fn owners(&self) -> std::collections::BTreeMap<&str, BTreeSet<i32>> {
         let owned = |member: &Member| member.owned().map(|key| key.partition).collect();
         self.members.values().map(|member| (member.id.as_str(), owned(member))).collect()
-    }
-
-    #[cfg(test)]
-    pub(crate) fn member_epoch(&self, member_id: &str) -> Option<i32> {
-        self.member(member_id).map(|member| member.epoch)
-    }
-
-    #[cfg(test)]
-    pub(crate) fn epoch(&self) -> i32 {
-        self.epoch
-    }
-
-    /// Returns a copy of the group without its soft state.
-    #[cfg(test)]
-    pub(crate) fn hard_state(&self) -> Self {
-        Self { soft: SoftState::default(), ..self.clone() }
     }
 }

@@ -1,8 +1,4 @@
-//! The state of a member: its identity, subscription, current assignment and partitions pending
-//! revocation.
-//!
-//! All of it is hard state, stored in two records: [`Member::subscription_record`] and
-//! [`Member::assignment_record`].
+//! A consumer group member and its records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,118 +9,106 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{TopicIdPartition, Uuid};
 
-/// Assigned partitions by topic. Topics with no partitions are omitted.
-pub(crate) type Assignment = BTreeMap<Uuid, BTreeSet<i32>>;
+use crate::modern::{self, Assignment, GroupEpoch, MemberDetails, MemberState};
 
 /// A member's partitions by topic, each with the epoch in which it was assigned. Topics with no
 /// partitions are omitted.
-pub(crate) type Owned = BTreeMap<Uuid, BTreeMap<i32, i32>>;
+pub(crate) type Owned = BTreeMap<Uuid, BTreeMap<i32, GroupEpoch>>;
 
-/// The epoch that a member sends to leave the group.
-pub(crate) const LEAVE: i32 = -1;
-/// The epoch that a static member sends to leave temporarily.
-pub(crate) const LEAVE_STATIC: i32 = -2;
+/// The code of [`MemberState::Stable`] in records.
+const STABLE: i8 = 0;
 
-/// A member's reconciliation state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MemberState {
-    /// The member has its target assignment.
-    Stable,
-    /// The member must revoke partitions first.
-    Unrevoked,
-    /// The member is waiting for partitions that other members have not yet revoked.
-    Unreleased,
-    /// Written by a newer version.
-    Unknown(i8),
-}
+pub(crate) type Member = modern::Member<ConsumerDetails>;
 
-impl MemberState {
-    fn of_code(code: i8) -> Self {
-        match code {
-            0 => Self::Stable,
-            1 => Self::Unrevoked,
-            2 => Self::Unreleased,
-            other => Self::Unknown(other),
-        }
-    }
-
-    fn code(self) -> i8 {
-        match self {
-            Self::Stable => 0,
-            Self::Unrevoked => 1,
-            Self::Unreleased => 2,
-            Self::Unknown(code) => code,
-        }
-    }
-}
-
+/// The member metadata that is specific to consumer groups.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Member {
-    pub(crate) id: String,
-    pub(crate) instance_id: Option<String>,
-    pub(crate) rack_id: Option<String>,
-    pub(crate) client_id: String,
-    pub(crate) client_host: String,
+pub(crate) struct ConsumerDetails {
     pub(crate) topics: BTreeSet<String>,
     /// Empty if there is no regular expression, including for clients that do not support them.
     /// Null in old records.
     pub(crate) regex: Option<String>,
-    pub(crate) rebalance_timeout_ms: i32,
     pub(crate) assignor: Option<String>,
     /// Metadata of a classic member.
     pub(crate) classic: Option<ClassicMemberMetadata>,
-    pub(crate) epoch: i32,
-    pub(crate) previous_epoch: i32,
-    pub(crate) state: MemberState,
-    pub(crate) assigned: Owned,
-    /// Partitions pending revocation, which the member still owns.
-    pub(crate) revoking: Owned,
 }
 
-impl Member {
-    /// Creates a member with only an ID.
-    pub(crate) fn new(id: String) -> Self {
-        Self {
-            id,
-            instance_id: None,
-            rack_id: None,
-            client_id: String::new(),
-            client_host: String::new(),
-            topics: BTreeSet::new(),
-            regex: Some(String::new()),
-            rebalance_timeout_ms: -1,
-            assignor: None,
-            classic: None,
-            epoch: 0,
-            previous_epoch: -1,
-            state: MemberState::Stable,
-            assigned: Owned::new(),
-            revoking: Owned::new(),
+impl Default for ConsumerDetails {
+    fn default() -> Self {
+        Self { topics: BTreeSet::new(), regex: Some(String::new()), assignor: None, classic: None }
+    }
+}
+
+impl MemberDetails for ConsumerDetails {
+    type Owned = Owned;
+    type MetadataValue = ConsumerGroupMemberMetadataValue;
+    type AssignmentValue = ConsumerGroupCurrentMemberAssignmentValue;
+
+    fn read_metadata(member: &mut Member, value: &Self::MetadataValue) {
+        member.instance_id.clone_from(&value.instance_id);
+        member.rack_id.clone_from(&value.rack_id);
+        member.client_id.clone_from(&value.client_id);
+        member.client_host.clone_from(&value.client_host);
+        member.details.topics = value.subscribed_topic_names.iter().cloned().collect();
+        member.details.regex.clone_from(&value.subscribed_topic_regex);
+        member.rebalance_timeout_ms = value.rebalance_timeout_ms;
+        member.details.assignor.clone_from(&value.server_assignor);
+        member.details.classic = value.classic_member_metadata.as_ref().map(detached);
+    }
+
+    fn read_assignment(member: &mut Member, value: &Self::AssignmentValue) {
+        member.epoch = GroupEpoch(value.member_epoch);
+        member.previous_epoch = GroupEpoch(value.previous_member_epoch);
+        member.state = MemberState::of_code(value.state, STABLE);
+        member.assigned = read_owned(&value.assigned_partitions, member.epoch);
+        member.revoking = read_owned(&value.partitions_pending_revocation, member.epoch);
+    }
+
+    fn metadata_record(member: &Member) -> Self::MetadataValue {
+        ConsumerGroupMemberMetadataValue {
+            instance_id: member.instance_id.clone(),
+            rack_id: member.rack_id.clone(),
+            client_id: member.client_id.clone(),
+            client_host: member.client_host.clone(),
+            subscribed_topic_names: member.details.topics.iter().cloned().collect(),
+            subscribed_topic_regex: member.details.regex.clone(),
+            rebalance_timeout_ms: member.rebalance_timeout_ms,
+            server_assignor: member.details.assignor.clone(),
+            classic_member_metadata: member.details.classic.clone(),
+            ..ConsumerGroupMemberMetadataValue::default()
         }
     }
 
-    /// Returns the subscribed regular expression, if any.
-    pub(crate) fn regex(&self) -> Option<&str> {
-        self.regex.as_deref().filter(|regex| !regex.is_empty())
+    fn assignment_record(member: &Member) -> Self::AssignmentValue {
+        ConsumerGroupCurrentMemberAssignmentValue {
+            member_epoch: member.epoch.0,
+            previous_member_epoch: member.previous_epoch.0,
+            state: member.state.code(STABLE),
+            assigned_partitions: write_owned(&member.assigned),
+            partitions_pending_revocation: write_owned(&member.revoking),
+            ..ConsumerGroupCurrentMemberAssignmentValue::default()
+        }
     }
 
-    pub(crate) fn uses_classic_protocol(&self) -> bool {
+    fn uses_classic_protocol(&self) -> bool {
         self.classic.is_some()
+    }
+}
+
+impl Member {
+    /// Returns the subscribed regular expression, if any.
+    pub(crate) fn regex(&self) -> Option<&str> {
+        self.details.regex.as_deref().filter(|regex| !regex.is_empty())
     }
 
     /// Returns a classic member's preferred assignment protocol.
     pub(crate) fn classic_protocol(&self) -> Option<&str> {
-        let protocols = &self.classic.as_ref()?.supported_protocols;
+        let protocols = &self.details.classic.as_ref()?.supported_protocols;
         protocols.first().map(|protocol| protocol.name.as_str())
-    }
-
-    pub(crate) fn is_reconciled_to(&self, target_epoch: i32) -> bool {
-        self.state == MemberState::Stable && self.epoch == target_epoch
     }
 
     /// Returns the epoch in which a partition was assigned to the member, or `None` if the member
     /// does not own it.
-    pub(crate) fn assignment_epoch(&self, topic: Uuid, partition: i32) -> Option<i32> {
+    pub(crate) fn assignment_epoch(&self, topic: Uuid, partition: i32) -> Option<GroupEpoch> {
         let epoch_in = |owned: &Owned| owned.get(&topic)?.get(&partition).copied();
         epoch_in(&self.assigned).or_else(|| epoch_in(&self.revoking))
     }
@@ -145,54 +129,14 @@ impl Member {
         owned
     }
 
-    /// Applies the member metadata record.
-    pub(crate) fn read_subscription(&mut self, value: &ConsumerGroupMemberMetadataValue) {
-        self.instance_id.clone_from(&value.instance_id);
-        self.rack_id.clone_from(&value.rack_id);
-        self.client_id.clone_from(&value.client_id);
-        self.client_host.clone_from(&value.client_host);
-        self.topics = value.subscribed_topic_names.iter().cloned().collect();
-        self.regex.clone_from(&value.subscribed_topic_regex);
-        self.rebalance_timeout_ms = value.rebalance_timeout_ms;
-        self.assignor.clone_from(&value.server_assignor);
-        self.classic = value.classic_member_metadata.as_ref().map(detached);
-    }
-
-    /// Applies the current assignment record.
-    pub(crate) fn read_assignment(&mut self, value: &ConsumerGroupCurrentMemberAssignmentValue) {
-        self.epoch = value.member_epoch;
-        self.previous_epoch = value.previous_member_epoch;
-        self.state = MemberState::of_code(value.state);
-        self.assigned = read_owned(&value.assigned_partitions, value.member_epoch);
-        self.revoking = read_owned(&value.partitions_pending_revocation, value.member_epoch);
-    }
-
-    /// Returns the member metadata record, which holds the identity and subscription.
-    pub(crate) fn subscription_record(&self) -> ConsumerGroupMemberMetadataValue {
-        ConsumerGroupMemberMetadataValue {
-            instance_id: self.instance_id.clone(),
-            rack_id: self.rack_id.clone(),
-            client_id: self.client_id.clone(),
-            client_host: self.client_host.clone(),
-            subscribed_topic_names: self.topics.iter().cloned().collect(),
-            subscribed_topic_regex: self.regex.clone(),
-            rebalance_timeout_ms: self.rebalance_timeout_ms,
-            server_assignor: self.assignor.clone(),
-            classic_member_metadata: self.classic.clone(),
-            ..ConsumerGroupMemberMetadataValue::default()
+    /// Returns the assignment to reserve while a static member is away. Its epochs are reset, because
+    /// the replacement member starts at the join epoch.
+    pub(in crate::consumer) fn reserved(&self) -> Owned {
+        let mut reserved = self.assigned.clone();
+        for epoch in reserved.values_mut().flat_map(BTreeMap::values_mut) {
+            *epoch = GroupEpoch::JOIN;
         }
-    }
-
-    /// Returns the current assignment record.
-    pub(crate) fn assignment_record(&self) -> ConsumerGroupCurrentMemberAssignmentValue {
-        ConsumerGroupCurrentMemberAssignmentValue {
-            member_epoch: self.epoch,
-            previous_member_epoch: self.previous_epoch,
-            state: self.state.code(),
-            assigned_partitions: write_owned(&self.assigned),
-            partitions_pending_revocation: write_owned(&self.revoking),
-            ..ConsumerGroupCurrentMemberAssignmentValue::default()
-        }
+        reserved
     }
 }
 
@@ -207,12 +151,15 @@ fn detached(classic: &ClassicMemberMetadata) -> ClassicMemberMetadata {
 
 /// Reads the partitions in a record. Records from before Kafka 4.3 have no assignment epochs, so
 /// the member epoch is used instead.
-fn read_owned(topics: &[TopicPartitions], member_epoch: i32) -> Owned {
+fn read_owned(topics: &[TopicPartitions], member_epoch: GroupEpoch) -> Owned {
     let topics = topics.iter().filter(|topic| !topic.partitions.is_empty()).map(|topic| {
         let epochs = topic.assignment_epochs.as_deref();
         let epochs = epochs.filter(|epochs| epochs.len() == topic.partitions.len());
         let partitions = topic.partitions.iter().enumerate().map(|(at, partition)| {
-            (*partition, epochs.map_or(member_epoch.max(0), |epochs| epochs[at]))
+            (
+                *partition,
+                epochs.map_or(member_epoch.max(GroupEpoch::JOIN), |epochs| GroupEpoch(epochs[at])),
+            )
         });
         (topic.topic_id, partitions.collect())
     });
@@ -223,7 +170,7 @@ fn write_owned(owned: &Owned) -> Vec<TopicPartitions> {
     let topics = owned.iter().map(|(topic, partitions)| TopicPartitions {
         topic_id: *topic,
         partitions: partitions.keys().copied().collect(),
-        assignment_epochs: Some(partitions.values().copied().collect()),
+        assignment_epochs: Some(partitions.values().map(|epoch| epoch.0).collect()),
         ..TopicPartitions::default()
     });
     topics.collect()

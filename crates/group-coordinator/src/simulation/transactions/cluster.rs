@@ -73,7 +73,7 @@ impl Cluster {
         for id in (0..IDS).filter(|_| dice.one_in(4)) {
             coordinator.create_at_epoch(&name(id), i16::MAX - 2 - dice.below(10) as i16);
         }
-        let now = coordinator.now;
+        let now = coordinator.now.0;
         let mut world = Self {
             version,
             forgets_ids,
@@ -187,7 +187,7 @@ impl Cluster {
     fn pass(&mut self, duration_ms: i32) {
         self.coordinator.pass(duration_ms);
         self.groups.iter_mut().for_each(|group| group.pass(duration_ms));
-        let now = self.coordinator.now;
+        let now = self.coordinator.now.0;
         self.partitions.iter_mut().for_each(|partition| partition.set_now(now));
     }
 

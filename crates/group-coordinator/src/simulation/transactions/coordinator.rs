@@ -5,6 +5,7 @@ use std::ops::{Deref, DerefMut};
 use bytes::Bytes;
 use ottla_sim::Subject;
 use ottla_state_machine::{Machine, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{TransactionLogKey, TransactionLogValue};
 
 use crate::harness::BEGIN;
@@ -53,7 +54,7 @@ impl DerefMut for CoordinatorHarness {
 
 impl CoordinatorHarness {
     pub(super) fn new(config: Config) -> Self {
-        let harness = ottla_sim::Trial::new(Transactions(config), BEGIN);
+        let harness = ottla_sim::Trial::new(Transactions(config), MonotonicMillis(BEGIN));
         Self { harness, next_producer_id: 1_000, handed_out: 0, term: 0 }
     }
 
@@ -68,7 +69,7 @@ impl CoordinatorHarness {
             producer_epoch,
             transaction_timeout_ms: 1,
             transaction_partitions: None,
-            transaction_last_update_timestamp_ms: self.now,
+            transaction_last_update_timestamp_ms: self.now.0,
             transaction_start_timestamp_ms: -1,
             ..TransactionLogValue::default()
         };

@@ -49,14 +49,14 @@ pub(super) struct Account {
 impl GroupOffsets {
     pub(super) fn new() -> Self {
         let harness = Harness::new(Config::default());
-        let mut judge = PartitionLog::new(harness.now);
+        let mut judge = PartitionLog::new(harness.now.0);
         judge.lags = true;
         Self { harness, judge, judged: 0, crashes: 0, account: Account::default() }
     }
 
     pub(super) fn pass(&mut self, duration_ms: i32) {
         self.harness.pass(duration_ms);
-        self.judge.set_now(self.harness.now);
+        self.judge.set_now(self.harness.now.0);
         self.judge_log();
     }
 
@@ -87,7 +87,8 @@ impl GroupOffsets {
         if let Err(code) = self.judge.would_append(&sent(producer), verification) {
             return Write::Refused(code);
         }
-        let token = self.harness.ask(5, Body::TxnOffsetCommit(commit(producer, written)));
+        let (id, tag) = written;
+        let token = self.harness.ask(5, Body::TxnOffsetCommit(commit(producer, id, tag)));
         self.judge_log();
         match self.harness.answer(token) {
             None => Write::Unknown,
@@ -206,7 +207,7 @@ fn sent(producer: ProducerIdAndEpoch) -> Sent {
 
 /// Builds a commit that uses the transaction number as the offset and the transactional ID as the
 /// partition.
-fn commit(producer: ProducerIdAndEpoch, (id, tag): (u64, Tag)) -> TxnOffsetCommitRequest {
+fn commit(producer: ProducerIdAndEpoch, id: u64, tag: Tag) -> TxnOffsetCommitRequest {
     let partition = TxnOffsetCommitRequestPartition {
         partition_index: id as i32,
         committed_offset: tag as i64,

@@ -2,6 +2,7 @@
 //! coordinator.
 
 use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 use ottla_transaction_coordinator::{Markers, Partitions};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
@@ -15,7 +16,7 @@ pub(super) struct InFlightMarker {
     /// Epoch of the coordinator that sent the marker.
     coordinator_epoch: i32,
     /// When a marker that was already delivered will be delivered again.
-    repeated_at: Option<Millis>,
+    repeated_at: Option<MonotonicMillis>,
 }
 
 impl Cluster {
@@ -63,13 +64,14 @@ impl Cluster {
         if is_over && !self.knows_newer(&marker) {
             return true;
         }
-        match self.mark(&marker) {
-            true if is_ours => self.coordinator.written(&marker.markers, partition(marker.target)),
-            // The former coordinator does not wait for this result.
-            true => {}
+        if self.mark(&marker) {
+            // A former coordinator does not wait for this result.
+            if is_ours {
+                self.coordinator.written(&marker.markers, partition(marker.target));
+            }
+        } else if is_ours && !is_repeated {
             // The target's broker crashed or has not committed the marker, so the writer retries.
-            false if is_ours && !is_repeated => self.markers.push(marker),
-            false => {}
+            self.markers.push(marker);
         }
         true
     }
@@ -90,7 +92,7 @@ impl Cluster {
         let ended = EndedTransaction {
             producer: ProducerIdAndEpoch {
                 producer_id: markers.producer_id,
-                producer_epoch: markers.producer_epoch,
+                producer_epoch: markers.producer_epoch.0,
             },
             is_commit: markers.is_commit,
             coordinator_epoch: marker.coordinator_epoch,

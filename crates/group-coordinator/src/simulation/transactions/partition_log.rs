@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_log::{
     AppendError, AppendOrigin, Isolation, LeaderAppend, Log, LogConfig, OpenLog, ReadOptions,
     Verification, VerificationGuard, Verifying,
@@ -49,7 +50,7 @@ pub(super) struct PartitionLog {
     disk: MemoryDisk,
     log: Log,
     now: Millis,
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     /// Set while appended records wait for [`PartitionLog::commit`].
     pub(super) lags: bool,
     /// Messages that a consumer with `read_committed` has read.
@@ -71,7 +72,7 @@ impl PartitionLog {
     pub(super) fn new(now: Millis) -> Self {
         let disk = MemoryDisk::new(1);
         let log = open(&disk, now);
-        Self { disk, log, now, leader_epoch: 0, lags: false, seen: Vec::new() }
+        Self { disk, log, now, leader_epoch: LeaderEpoch(0), lags: false, seen: Vec::new() }
     }
 
     pub(super) fn set_now(&mut self, now: Millis) {
@@ -85,7 +86,7 @@ impl PartitionLog {
     ) -> Option<VerificationGuard> {
         let wanted = Verifying {
             producer_id: sent.producer.producer_id,
-            producer_epoch: sent.producer.producer_epoch,
+            producer_epoch: ProducerEpoch(sent.producer.producer_epoch),
             base_sequence: sent.sequence,
             starts_at_zero,
         };
@@ -114,7 +115,7 @@ impl PartitionLog {
     pub(super) fn coordinator_epoch(&self, producer_id: i64) -> Option<i32> {
         let producers = self.log.active_producers();
         let known = producers.iter().find(|producer| producer.producer_id == producer_id);
-        known.map(|producer| producer.coordinator_epoch)
+        known.map(|producer| producer.coordinator_epoch.0)
     }
 
     /// Checks whether a coordinator's batch would be appended.
@@ -182,7 +183,7 @@ impl PartitionLog {
         }
         self.log.truncate_to(end, self.now).expect("the disk is sound");
         self.log.update_high_watermark(committed).expect("the disk is sound");
-        self.leader_epoch += 1;
+        self.leader_epoch = self.leader_epoch.next();
         self.log.assign_epoch_start(self.leader_epoch).expect("the disk is sound");
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use ottla_state_machine::Millis;
+use ottla_time::MonotonicMillis;
 use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::partition_log::Sent;
@@ -80,7 +80,7 @@ pub(super) struct Producer {
     pub(super) is_fenced: bool,
     pub(super) open: Option<Open>,
     pub(super) senders: BTreeMap<usize, Sender>,
-    pub(super) asleep_until: Millis,
+    pub(super) asleep_until: MonotonicMillis,
     /// Set after resuming a prepared transaction. The previous producer can still write to the
     /// transaction's partitions until they receive the marker (KIP-939), so it is considered fenced
     /// only from the next transaction.
@@ -97,7 +97,7 @@ impl Producer {
             is_fenced: false,
             open: None,
             senders: BTreeMap::new(),
-            asleep_until: 0,
+            asleep_until: MonotonicMillis::ZERO,
             took_over: false,
         }
     }

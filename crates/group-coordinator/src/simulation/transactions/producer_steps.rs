@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_ids::ProducerEpoch;
 use ottla_transaction_coordinator::request::InitProducerId;
 use ottla_transaction_coordinator::{Body, Producer as Named, Response};
 use ottla_wire::ErrorCode;
@@ -192,20 +193,13 @@ impl Cluster {
         let sender = own.senders.entry(partition).or_default();
         let waiting = sender.unacknowledged.len();
         let is_new = sender.has_room() && (waiting == 0 || (faults && !self.dice.one_in(3)));
-        let sent = match is_new {
-            true => {
-                self.messages.push(Message {
-                    tag,
-                    partition,
-                    offset: None,
-                    is_acknowledged: false,
-                });
-                sender.add(producer, number, tag.is_some())
-            }
-            false if faults && self.dice.one_in(4) => {
-                sender.unacknowledged[self.dice.below(waiting as u64) as usize]
-            }
-            false => sender.unacknowledged[0],
+        let sent = if is_new {
+            self.messages.push(Message { tag, partition, offset: None, is_acknowledged: false });
+            sender.add(producer, number, tag.is_some())
+        } else if faults && self.dice.one_in(4) {
+            sender.unacknowledged[self.dice.below(waiting as u64) as usize]
+        } else {
+            sender.unacknowledged[0]
         };
         let id = own.id;
         let life = own.life;
@@ -272,7 +266,7 @@ impl Cluster {
 /// Combines a producer ID and epoch with its transactional ID.
 pub(super) fn named(id: u64, producer: ProducerIdAndEpoch) -> Named {
     let ProducerIdAndEpoch { producer_id, producer_epoch } = producer;
-    Named { transactional_id: name(id), producer_id, producer_epoch }
+    Named { transactional_id: name(id), producer_id, producer_epoch: ProducerEpoch(producer_epoch) }
 }
 
 /// Returns the error code of the request's only partition.

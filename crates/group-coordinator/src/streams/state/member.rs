@@ -1,7 +1,4 @@
-//! The state of a member: its process, assigned tasks and tasks pending revocation.
-//!
-//! All of it is hard state, stored in two records: [`Member::metadata_record`] and
-//! [`Member::assignment_record`].
+//! A streams group member and its records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,181 +8,137 @@ use ottla_wire::messages::{
     StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue,
 };
 
+use crate::modern::{self, GroupEpoch, MemberDetails, MemberState};
 use crate::streams::tasks::{Owned, TaskId, by_subtopology, task_ids};
 
-/// The epoch that a member sends to leave the group.
-pub(in crate::streams) const LEAVE: i32 = -1;
-/// The epoch that a static member sends to leave temporarily.
-pub(in crate::streams) const LEAVE_STATIC: i32 = -2;
-
-/// A member's reconciliation state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::streams) enum MemberState {
-    /// The member has its target assignment.
-    Stable,
-    /// The member must revoke tasks first.
-    Unrevoked,
-    /// The member is waiting for tasks that other members have not yet revoked.
-    Unreleased,
-    /// Written by a newer version.
-    Unknown(i8),
-}
-
-impl MemberState {
-    fn of_code(code: i8) -> Self {
-        match code {
-            1 => Self::Stable,
-            2 => Self::Unrevoked,
-            3 => Self::Unreleased,
-            other => Self::Unknown(other),
-        }
-    }
-
-    fn code(self) -> i8 {
-        match self {
-            Self::Stable => 1,
-            Self::Unrevoked => 2,
-            Self::Unreleased => 3,
-            Self::Unknown(code) => code,
-        }
-    }
-}
+/// The code of [`MemberState::Stable`] in records.
+const STABLE: i8 = 1;
 
 /// A member: one thread of an application.
+pub(crate) type Member = modern::Member<StreamsDetails>;
+
+/// The member metadata that is specific to streams groups.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Member {
-    pub(in crate::streams) id: String,
-    pub(in crate::streams) instance_id: Option<String>,
-    pub(in crate::streams) rack_id: Option<String>,
-    pub(in crate::streams) client_id: String,
-    pub(in crate::streams) client_host: String,
-    pub(in crate::streams) rebalance_timeout_ms: i32,
+pub(crate) struct StreamsDetails {
     pub(in crate::streams) topology_epoch: i32,
     /// The process that runs the thread. Its threads share a state directory.
     pub(in crate::streams) process_id: String,
     /// The endpoint at which the application serves interactive queries.
     pub(in crate::streams) endpoint: Option<Endpoint>,
     pub(in crate::streams) client_tags: BTreeMap<String, String>,
-    pub(in crate::streams) epoch: i32,
-    pub(in crate::streams) previous_epoch: i32,
-    pub(in crate::streams) state: MemberState,
-    pub(in crate::streams) assigned: Owned,
-    /// Tasks pending revocation, which the member still owns.
-    pub(in crate::streams) revoking: Owned,
 }
 
-impl Member {
-    /// Creates a member with only an ID.
-    pub(in crate::streams) fn new(id: String) -> Self {
+impl Default for StreamsDetails {
+    fn default() -> Self {
         Self {
-            id,
-            instance_id: None,
-            rack_id: None,
-            client_id: String::new(),
-            client_host: String::new(),
-            rebalance_timeout_ms: -1,
             topology_epoch: -1,
             process_id: String::new(),
             endpoint: None,
             client_tags: BTreeMap::new(),
-            epoch: 0,
-            previous_epoch: 0,
-            state: MemberState::Stable,
-            assigned: Owned::default(),
-            revoking: Owned::default(),
         }
     }
+}
 
-    pub(in crate::streams) fn is_reconciled_to(&self, target_epoch: i32) -> bool {
-        self.state == MemberState::Stable && self.epoch == target_epoch
-    }
+impl MemberDetails for StreamsDetails {
+    const INITIAL_PREVIOUS_EPOCH: GroupEpoch = GroupEpoch::JOIN;
 
-    /// Returns the epoch in which an active task was assigned to the member, or `None` if the
-    /// member does not own it.
-    pub(in crate::streams) fn assignment_epoch(&self, task: &TaskId) -> Option<i32> {
-        self.assigned.active.get(task).or_else(|| self.revoking.active.get(task)).copied()
-    }
+    type Owned = Owned;
+    type MetadataValue = StreamsGroupMemberMetadataValue;
+    type AssignmentValue = StreamsGroupCurrentMemberAssignmentValue;
 
-    /// Applies the member metadata record.
-    pub(in crate::streams) fn read_metadata(&mut self, value: &StreamsGroupMemberMetadataValue) {
-        self.instance_id.clone_from(&value.instance_id);
-        self.rack_id.clone_from(&value.rack_id);
-        self.client_id.clone_from(&value.client_id);
-        self.client_host.clone_from(&value.client_host);
-        self.rebalance_timeout_ms = value.rebalance_timeout_ms;
-        self.topology_epoch = value.topology_epoch;
-        self.process_id.clone_from(&value.process_id);
-        self.endpoint.clone_from(&value.user_endpoint);
+    fn read_metadata(member: &mut Member, value: &Self::MetadataValue) {
+        member.instance_id.clone_from(&value.instance_id);
+        member.rack_id.clone_from(&value.rack_id);
+        member.client_id.clone_from(&value.client_id);
+        member.client_host.clone_from(&value.client_host);
+        member.rebalance_timeout_ms = value.rebalance_timeout_ms;
+        member.details.topology_epoch = value.topology_epoch;
+        member.details.process_id.clone_from(&value.process_id);
+        member.details.endpoint.clone_from(&value.user_endpoint);
         let tags = value.client_tags.iter().map(|tag| (tag.key.clone(), tag.value.clone()));
-        self.client_tags = tags.collect();
+        member.details.client_tags = tags.collect();
     }
 
-    /// Applies the current assignment record.
-    pub(in crate::streams) fn read_assignment(
-        &mut self,
-        value: &StreamsGroupCurrentMemberAssignmentValue,
-    ) {
-        self.epoch = value.member_epoch;
-        self.previous_epoch = value.previous_member_epoch;
-        self.state = MemberState::of_code(value.state);
-        self.assigned = Owned {
-            active: read_active(&value.active_tasks, value.member_epoch),
+    fn read_assignment(member: &mut Member, value: &Self::AssignmentValue) {
+        member.epoch = GroupEpoch(value.member_epoch);
+        member.previous_epoch = GroupEpoch(value.previous_member_epoch);
+        member.state = MemberState::of_code(value.state, STABLE);
+        member.assigned = Owned {
+            active: read_active(&value.active_tasks, member.epoch),
             standby: read_tasks(&value.standby_tasks),
             warmup: read_tasks(&value.warmup_tasks),
         };
-        self.revoking = Owned {
-            active: read_active(&value.active_tasks_pending_revocation, value.member_epoch),
+        member.revoking = Owned {
+            active: read_active(&value.active_tasks_pending_revocation, member.epoch),
             standby: read_tasks(&value.standby_tasks_pending_revocation),
             warmup: read_tasks(&value.warmup_tasks_pending_revocation),
         };
     }
 
-    /// Returns the member metadata record.
-    pub(in crate::streams) fn metadata_record(&self) -> StreamsGroupMemberMetadataValue {
-        let tags = self.client_tags.iter().map(|(key, value)| KeyValue {
+    fn metadata_record(member: &Member) -> Self::MetadataValue {
+        let tags = member.details.client_tags.iter().map(|(key, value)| KeyValue {
             key: key.clone(),
             value: value.clone(),
             ..KeyValue::default()
         });
         StreamsGroupMemberMetadataValue {
-            instance_id: self.instance_id.clone(),
-            rack_id: self.rack_id.clone(),
-            client_id: self.client_id.clone(),
-            client_host: self.client_host.clone(),
-            rebalance_timeout_ms: self.rebalance_timeout_ms,
-            topology_epoch: self.topology_epoch,
-            process_id: self.process_id.clone(),
-            user_endpoint: self.endpoint.clone(),
+            instance_id: member.instance_id.clone(),
+            rack_id: member.rack_id.clone(),
+            client_id: member.client_id.clone(),
+            client_host: member.client_host.clone(),
+            rebalance_timeout_ms: member.rebalance_timeout_ms,
+            topology_epoch: member.details.topology_epoch,
+            process_id: member.details.process_id.clone(),
+            user_endpoint: member.details.endpoint.clone(),
             client_tags: tags.collect(),
             ..StreamsGroupMemberMetadataValue::default()
         }
     }
 
-    /// Returns the current assignment record.
-    pub(in crate::streams) fn assignment_record(&self) -> StreamsGroupCurrentMemberAssignmentValue {
+    fn assignment_record(member: &Member) -> Self::AssignmentValue {
         StreamsGroupCurrentMemberAssignmentValue {
-            member_epoch: self.epoch,
-            previous_member_epoch: self.previous_epoch,
-            state: self.state.code(),
-            active_tasks: write_active(&self.assigned.active),
-            standby_tasks: write_tasks(&self.assigned.standby),
-            warmup_tasks: write_tasks(&self.assigned.warmup),
-            active_tasks_pending_revocation: write_active(&self.revoking.active),
-            standby_tasks_pending_revocation: write_tasks(&self.revoking.standby),
-            warmup_tasks_pending_revocation: write_tasks(&self.revoking.warmup),
+            member_epoch: member.epoch.0,
+            previous_member_epoch: member.previous_epoch.0,
+            state: member.state.code(STABLE),
+            active_tasks: write_active(&member.assigned.active),
+            standby_tasks: write_tasks(&member.assigned.standby),
+            warmup_tasks: write_tasks(&member.assigned.warmup),
+            active_tasks_pending_revocation: write_active(&member.revoking.active),
+            standby_tasks_pending_revocation: write_tasks(&member.revoking.standby),
+            warmup_tasks_pending_revocation: write_tasks(&member.revoking.warmup),
             ..StreamsGroupCurrentMemberAssignmentValue::default()
         }
     }
 }
 
+impl Member {
+    /// Returns the epoch in which an active task was assigned to the member, or `None` if the
+    /// member does not own it.
+    pub(crate) fn assignment_epoch(&self, task: &TaskId) -> Option<GroupEpoch> {
+        self.assigned.active.get(task).or_else(|| self.revoking.active.get(task)).copied()
+    }
+
+    /// Returns the assignment to reserve while a static member is away. Its epochs are reset, because
+    /// the replacement member starts at the join epoch.
+    pub(in crate::streams) fn reserved(&self) -> Owned {
+        let active = self.assigned.active.keys().map(|task| (task.clone(), GroupEpoch::JOIN));
+        Owned { active: active.collect(), ..self.assigned.clone() }
+    }
+}
+
 /// Reads the active tasks in a record. Records from before Kafka 4.3 have no assignment epochs, so
 /// the member epoch is used instead.
-fn read_active(subtopologies: &[TaskIds], member_epoch: i32) -> BTreeMap<TaskId, i32> {
+fn read_active(
+    subtopologies: &[TaskIds],
+    member_epoch: GroupEpoch,
+) -> BTreeMap<TaskId, GroupEpoch> {
     let tasks = subtopologies.iter().flat_map(|ids| {
         let epochs = ids.assignment_epochs.as_deref();
         let epochs = epochs.filter(|epochs| epochs.len() == ids.partitions.len());
         let tasks = task_ids(&ids.subtopology_id, &ids.partitions).enumerate();
-        tasks.map(move |(at, task)| (task, epochs.map_or(member_epoch, |epochs| epochs[at])))
+        tasks.map(move |(at, task)| {
+            (task, epochs.map_or(member_epoch, |epochs| GroupEpoch(epochs[at])))
+        })
     });
     tasks.collect()
 }
@@ -194,8 +147,8 @@ fn read_tasks(subtopologies: &[TaskIds]) -> BTreeSet<TaskId> {
     subtopologies.iter().flat_map(|ids| task_ids(&ids.subtopology_id, &ids.partitions)).collect()
 }
 
-fn write_active(tasks: &BTreeMap<TaskId, i32>) -> Vec<TaskIds> {
-    let mut epochs = tasks.values().copied();
+fn write_active(tasks: &BTreeMap<TaskId, GroupEpoch>) -> Vec<TaskIds> {
+    let mut epochs = tasks.values().map(|epoch| epoch.0);
     let mut written = write_tasks(tasks.keys());
     for ids in &mut written {
         ids.assignment_epochs = Some(epochs.by_ref().take(ids.partitions.len()).collect());

@@ -1,11 +1,11 @@
 //! Streams group state and how records are applied to it.
-mod apply;
 mod group;
 mod member;
-mod soft_state;
+mod protocol;
 
 pub use group::State;
-pub(crate) use group::StreamsGroup;
-pub(in crate::streams) use member::{LEAVE, LEAVE_STATIC, Member, MemberState};
-pub(crate) use soft_state::SoftState;
-pub(in crate::streams) use soft_state::TaskOffsets;
+pub(in crate::streams) use group::TaskOffsets;
+pub(crate) use group::{Streams, StreamsGroup};
+pub(in crate::streams) use member::Member;
+pub(crate) use member::StreamsDetails;
+pub(in crate::streams) use protocol::Draft;

@@ -13,8 +13,8 @@ use ottla_wire::messages::streams_group_topology_value::{Subtopology, TopicInfo}
 
 use super::partition_counts::PartitionCounts;
 use super::stored::Topology;
-use crate::consumer::Refusal;
 use crate::group::Metadata;
+use crate::modern::Refusal;
 use crate::streams::status::{MISSING_INTERNAL_TOPICS, MISSING_SOURCE_TOPICS, Problem, status};
 
 /// Maximum number of topics listed in a status.

@@ -7,7 +7,7 @@ use ottla_wire::messages::streams_group_topology_value::{CopartitionGroup, Subto
 
 use super::partition_counts::{PartitionCounts, invalid, repartition_names};
 use super::stored::Topology;
-use crate::consumer::Refusal;
+use crate::modern::Refusal;
 use crate::streams::status::Problem;
 
 /// Returns the topic names in each copartition group.

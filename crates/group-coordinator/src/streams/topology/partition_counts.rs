@@ -11,8 +11,8 @@ use ottla_wire::messages::streams_group_topology_value::Subtopology;
 
 use super::copartition::{copartition_groups, enforce};
 use super::stored::{Topology, sources};
-use crate::consumer::Refusal;
 use crate::group::Metadata;
+use crate::modern::Refusal;
 use crate::streams::status::Problem;
 
 /// The partition counts of existing topics and internal topics.

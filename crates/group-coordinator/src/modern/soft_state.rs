@@ -1,25 +1,25 @@
-//! The soft state of a consumer group: member deadlines and scheduled work.
+//! The soft state of a group: member deadlines and scheduled work.
 
 use imbl::OrdMap;
 use ottla_time::MonotonicMillis;
 
-use crate::request::VisibleTopics;
+use super::{GroupEpoch, Protocol};
 
 /// Deadlines at which a member is removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::consumer) struct Timers {
+pub(crate) struct Timers {
     /// The session deadline, which each heartbeat extends.
-    pub(in crate::consumer) session: Option<MonotonicMillis>,
-    /// The deadline for revoking partitions, and the member epoch that it applies to.
-    pub(in crate::consumer) revocation: Option<(MonotonicMillis, i32)>,
+    pub(crate) session: Option<MonotonicMillis>,
+    /// The deadline for revoking partitions or tasks, and the member epoch that it applies to.
+    pub(crate) revocation: Option<(MonotonicMillis, GroupEpoch)>,
     /// The deadline for a classic member to rejoin, set from its rebalance timeout.
-    pub(in crate::consumer) join: Option<MonotonicMillis>,
+    pub(crate) join: Option<MonotonicMillis>,
     /// The deadline for a classic member to sync, set from its rebalance timeout.
-    pub(in crate::consumer) sync: Option<MonotonicMillis>,
+    pub(crate) sync: Option<MonotonicMillis>,
 }
 
 impl Timers {
-    pub(in crate::consumer) fn first(&self) -> Option<MonotonicMillis> {
+    fn first(&self) -> Option<MonotonicMillis> {
         let revocation = self.revocation.map(|(at, _)| at);
         [self.session, revocation, self.join, self.sync].into_iter().flatten().min()
     }
@@ -27,59 +27,62 @@ impl Timers {
 
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(test, derive(PartialEq))]
-pub(crate) struct SoftState {
+pub(crate) struct SoftState<P: Protocol> {
     timers: OrdMap<String, Timers>,
     /// Lower bound on all deadlines. It is recomputed when it expires, not when a deadline is
     /// extended.
     wake_at: Option<MonotonicMillis>,
     /// The metadata version and group epoch at which the topic hash was last checked.
-    pub(in crate::consumer) compared: Option<(i64, i32)>,
-    /// When to resolve regular expressions against the cluster's topics.
-    pub(in crate::consumer) resolve_at: Option<MonotonicMillis>,
-    /// The topics that the sender of the last heartbeat is authorized to describe. Regular
-    /// expressions match only these topics.
-    pub(in crate::consumer) visible_topics: VisibleTopics,
+    pub(super) compared: Option<(i64, GroupEpoch)>,
+    /// When the group's deferred work is due. A consumer group then resolves its regular
+    /// expressions, and a streams group ends its initial rebalance delay.
+    pub(crate) scheduled_at: Option<MonotonicMillis>,
     /// Set if a member had not reached its target assignment when the group last changed.
-    pub(in crate::consumer) is_rebalancing: bool,
+    pub(super) is_rebalancing: bool,
+    /// The soft state that only this group type has.
+    pub(crate) details: P::Soft,
 }
 
-impl SoftState {
-    pub(in crate::consumer) fn wake_at(&self) -> Option<MonotonicMillis> {
+impl<P: Protocol> SoftState<P> {
+    pub(crate) fn wake_at(&self) -> Option<MonotonicMillis> {
         self.wake_at
     }
 
-    pub(in crate::consumer) fn timers(&self, member_id: &str) -> Timers {
+    pub(crate) fn timers(&self, member_id: &str) -> Timers {
         self.timers.get(member_id).copied().unwrap_or_default()
     }
 
     /// Returns the members with an expired deadline.
-    pub(in crate::consumer) fn due(
-        &self,
-        now: MonotonicMillis,
-    ) -> impl Iterator<Item = (&String, &Timers)> {
+    pub(crate) fn due(&self, now: MonotonicMillis) -> impl Iterator<Item = (&String, &Timers)> {
         self.timers.iter().filter(move |(_, timers)| timers.first().is_some_and(|at| at <= now))
     }
 
-    pub(in crate::consumer) fn set(&mut self, member_id: &str, change: impl FnOnce(&mut Timers)) {
+    pub(crate) fn set(&mut self, member_id: &str, change: impl FnOnce(&mut Timers)) {
         let mut timers = self.timers(member_id);
         change(&mut timers);
         self.wake_by(timers.first());
         self.timers.insert(member_id.to_owned(), timers);
     }
 
-    pub(in crate::consumer) fn forget(&mut self, member_id: &str) {
+    pub(crate) fn forget(&mut self, member_id: &str) {
         self.timers.remove(member_id);
     }
 
-    pub(in crate::consumer) fn resolve_by(&mut self, at: MonotonicMillis) {
-        self.resolve_at = Some(at);
+    /// Schedules the group's deferred work, unless it is already scheduled.
+    pub(crate) fn schedule(&mut self, at: MonotonicMillis) {
+        let at = *self.scheduled_at.get_or_insert(at);
         self.wake_by(Some(at));
     }
 
+    /// Returns true, and clears the schedule, if the deferred work is due.
+    pub(crate) fn take_scheduled(&mut self, now: MonotonicMillis) -> bool {
+        self.scheduled_at.take_if(|at| *at <= now).is_some()
+    }
+
     /// Computes the group's next deadline.
-    pub(in crate::consumer) fn find_wake(&mut self) {
+    pub(crate) fn find_wake(&mut self) {
         let timers = self.timers.values().filter_map(Timers::first);
-        self.wake_at = timers.chain(self.resolve_at).min();
+        self.wake_at = timers.chain(self.scheduled_at).min();
     }
 
     fn wake_by(&mut self, deadline: Option<MonotonicMillis>) {

@@ -1,17 +1,12 @@
-//! Validates offset commits and fetches for a consumer group, and builds the group's tombstones.
+//! Validates offset commits and fetches for consumer and streams groups.
 
 use std::sync::Arc;
 
-use ottla_time::MonotonicMillis;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::ErrorCode;
 
-use super::draft::Draft;
-use super::state::ConsumerGroup;
-use super::state::Member;
-use crate::coordinator::GroupCoordinator;
-use crate::record::Record;
+use super::{GroupEpoch, Member, MemberDetails, ModernGroup, Protocol};
 
-/// First OffsetCommit version that supports the consumer protocol.
+/// First OffsetCommit version that supports member epochs.
 const FIRST_COMMIT_VERSION: i16 = 9;
 
 /// The member that commits offsets, as identified in the request.
@@ -19,30 +14,34 @@ const FIRST_COMMIT_VERSION: i16 = 9;
 pub(crate) struct Committer<'a> {
     pub(crate) member_id: &'a str,
     pub(crate) instance_id: Option<&'a str>,
-    pub(crate) epoch: i32,
+    pub(crate) epoch: GroupEpoch,
 }
 
 /// A commit with an older member epoch (KIP-1251). It is valid for partitions that the member has
 /// owned since that epoch.
 #[derive(Clone, Debug)]
-pub(crate) struct OlderEpoch {
-    member: Arc<Member>,
-    epoch: i32,
+pub(crate) struct OlderEpoch<D: MemberDetails> {
+    member: Arc<Member<D>>,
+    epoch: GroupEpoch,
 }
 
-impl OlderEpoch {
+impl<D: MemberDetails> OlderEpoch<D> {
+    /// Checks one partition. `assignment_epoch` returns the epoch in which the member received it.
+    ///
     /// # Errors
     /// Fails if the member does not own the partition or received it after the commit's epoch.
-    pub(crate) fn check(&self, topic: Option<Uuid>, partition: i32) -> Result<(), ErrorCode> {
-        let since = topic.and_then(|topic| self.member.assignment_epoch(topic, partition));
-        match since {
+    pub(crate) fn check(
+        &self,
+        assignment_epoch: impl FnOnce(&Member<D>) -> Option<GroupEpoch>,
+    ) -> Result<(), ErrorCode> {
+        match assignment_epoch(&self.member) {
             Some(since) if self.epoch >= since => Ok(()),
             _ => Err(stale(&self.member)),
         }
     }
 }
 
-fn stale(member: &Member) -> ErrorCode {
+fn stale(member: &Member<impl MemberDetails>) -> ErrorCode {
     if member.uses_classic_protocol() {
         ErrorCode::IllegalGeneration
     } else {
@@ -50,7 +49,7 @@ fn stale(member: &Member) -> ErrorCode {
     }
 }
 
-impl ConsumerGroup {
+impl<P: Protocol> ModernGroup<P> {
     /// Validates the committing member. For an older epoch, returns the check to run on each
     /// partition.
     ///
@@ -59,12 +58,13 @@ impl ConsumerGroup {
         &self,
         committer: Committer<'_>,
         api_version: Option<i16>,
-    ) -> Result<Option<OlderEpoch>, ErrorCode> {
+    ) -> Result<Option<OlderEpoch<P::Details>>, ErrorCode> {
         let Committer { member_id, instance_id, epoch } = committer;
-        if epoch < 0 && self.is_empty() {
+        if !epoch.is_valid() && self.is_empty() {
             return Ok(None);
         }
-        let names_no_member = epoch == -1 && member_id.is_empty() && instance_id.is_none();
+        let names_no_member =
+            epoch == GroupEpoch::NONE && member_id.is_empty() && instance_id.is_none();
         if api_version.is_none() && names_no_member {
             return Ok(None);
         }
@@ -84,24 +84,12 @@ impl ConsumerGroup {
     pub(crate) fn validate_fetch(
         &self,
         member_id: Option<&str>,
-        epoch: i32,
+        epoch: GroupEpoch,
     ) -> Result<(), ErrorCode> {
         let Some(member_id) = member_id else {
-            // Kafka fails on an epoch without a member id.
-            return if epoch < 0 { Ok(()) } else { Err(ErrorCode::UnknownServerError) };
+            return if epoch.is_valid() { Err(ErrorCode::UnknownMemberId) } else { Ok(()) };
         };
         let member = self.member(member_id).ok_or(ErrorCode::UnknownMemberId)?;
         if member.epoch == epoch { Ok(()) } else { Err(stale(member)) }
-    }
-
-    /// Returns the tombstones that delete the group.
-    pub(crate) fn tombstones(
-        &self,
-        coordinator: &GroupCoordinator,
-        now: MonotonicMillis,
-    ) -> Vec<Record> {
-        let mut draft = Draft::new(coordinator, now, self.clone());
-        draft.forget_group();
-        draft.records
     }
 }
