@@ -188,8 +188,12 @@ fn cordoned_directories_take_nothing_new() {
     // Existing partitions in the directory stay available.
     client.produce("before", &[b"value"]).expect("an answer").expect("written");
     assert_eq!(cordon(&mut client, "*"), 0);
-    until("the controller knows", || {
-        (!client.try_create_topic("nowhere-to-go").expect("an answer")).then_some(())
+    // Each attempt needs a new name, or it could fail only because the topic exists.
+    let mut attempt = 0;
+    until("the controller rejects new topics", || {
+        attempt += 1;
+        let topic = format!("nowhere-to-go-{attempt}");
+        (!client.try_create_topic(&topic).expect("an answer")).then_some(())
     });
     node.stop();
     let node = disks.setup.start();

@@ -436,14 +436,20 @@ fn clients_cannot_flood_or_forge_log_lines() {
     let mut client = Client::to(victim.address());
     client.stream.write_all(&frame(ApiKey::AlterReplicaLogDirs, 1, &moves)).expect("sent");
     client.receive_frame().expect("an answer");
-    victim.node.says("too many lines like this");
+    // The log is written asynchronously, and the first flood alone triggers the rate limit.
+    for text in [
+        "too many lines like this",
+        "connection closed: bad request",
+        "cannot move a log",
+        "(cut off)",
+    ] {
+        victim.node.says(text);
+    }
     let output = victim.node.output();
     assert!(output.lines().count() < 2_500, "{} lines", output.lines().count());
     assert!(output.len() < 15 << 20, "{} bytes", output.len());
     assert!(!output.lines().any(|line| line.starts_with("2026-01-01")), "a forged line");
-    for said in ["connection closed: bad request", "cannot move a log", "(cut off)"] {
-        assert!(output.contains(said), "{said}");
-    }
+
     victim.ends_well();
 }
 

@@ -58,7 +58,8 @@ fn rate(mut call: impl FnMut() -> usize) -> f64 {
 fn clients_that_ignore_their_delays_keep_to_their_rates() {
     const QUOTA: f64 = 200_000.0;
     // Use few quota windows, so that they fill up quickly.
-    let node = Setup::new().set("quota.window.num", 2).start();
+    let setup = Setup::new().set("quota.window.num", 2);
+    let node = setup.start();
     let mut client = Client::to(node.address);
     client.create_topic("written", 1, &[]);
     client.create_topic("read", 1, &[]);

@@ -118,6 +118,8 @@ fn unread_responses_time_out() {
     let before = (node.memory(), node.descriptors());
     let mut greedy: Vec<Client> = (0..20).map(|_| Client::to(node.address)).collect();
     for client in &mut greedy {
+        // Until the node has accepted the connections, its descriptor count is low too.
+        assert!(client.is_answered());
         for _ in 0..20 {
             client.send(&fetch_request("large", 0, 0), 12).expect("sent");
         }

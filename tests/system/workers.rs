@@ -2,10 +2,12 @@
 
 use std::net::SocketAddrV4;
 
+use tokio::runtime::Runtime;
+
 use crate::harness::node::Setup;
 use crate::harness::own_network::{Place, PrivateNetwork};
 use crate::harness::part::Part;
-use crate::harness::tools::Tools;
+use crate::harness::records::{self, at, text};
 use crate::harness::wait::until_true;
 
 /// The message that a worker logs when its group coordinator does not respond.
@@ -33,6 +35,15 @@ fn runs(worker: &Part, connector: &str) -> bool {
     status.is_some_and(|(_, body)| body.matches("RUNNING").count() == 2)
 }
 
+/// Returns the statuses of task 0 of the connector `views`, oldest first.
+fn task_statuses(setup: &Setup) -> Vec<String> {
+    let runtime = Runtime::new().expect("a runtime");
+    let settings = at(&setup.address().to_string());
+    let mut statuses = runtime.block_on(records::read(&settings, "connect-status"));
+    statuses.retain(|record| record.key_str() == Some("status-task-views-0"));
+    statuses.iter().map(|record| text(record.value.as_ref())).collect()
+}
+
 #[test]
 fn stopped_workers_leave_the_last_status_of_their_tasks() {
     let setup = Setup::new().set("group.initial.rebalance.delay.ms", 0);
@@ -45,13 +56,8 @@ fn stopped_workers_leave_the_last_status_of_their_tasks() {
     worker.process.stop();
     let output = worker.process.output();
     assert!(!output.contains(" WARN ") && !output.contains("not written"), "{output}");
-    let tools = Tools::at(&setup, setup.address().port(), "");
-    let print = ["--property", "print.key=true", "--from-beginning", "--timeout-ms", "3000"];
-    let statuses = tools
-        .run("console-consumer", &[&["--topic", "connect-status"], &print[..]].concat())
-        .expect("read");
-    let last = statuses.lines().rfind(|line| line.starts_with("status-task-views-0"));
-    assert!(last.is_some_and(|status| status.contains("UNASSIGNED")), "{statuses}");
+    let statuses = task_statuses(&setup);
+    assert!(statuses.last().is_some_and(|status| status.contains("UNASSIGNED")), "{statuses:?}");
 }
 
 #[test]
@@ -77,15 +83,10 @@ fn workers_whose_group_does_not_answer_stop_their_tasks_and_go_on_with_it() {
         let behind = output.split(GIVES_UP).last();
         behind.is_some_and(|behind| behind.contains("tasks assigned units=2"))
     });
-    let tools = Tools::at(&setup, setup.address().port(), "");
-    let print = ["--property", "print.key=true", "--from-beginning", "--timeout-ms", "3000"];
-    let statuses = tools
-        .run("console-consumer", &[&["--topic", "connect-status"], &print[..]].concat())
-        .expect("read");
-    let of_task = statuses.lines().filter(|line| line.starts_with("status-task-views-0"));
     // An UNASSIGNED status precedes each start and follows each stop.
-    let rests = of_task.filter(|status| status.contains("UNASSIGNED")).count();
-    assert!(rests >= 3, "{statuses}");
+    until_true("the task has been unassigned three times", || {
+        task_statuses(&setup).iter().filter(|status| status.contains("UNASSIGNED")).count() >= 3
+    });
 }
 
 #[test]

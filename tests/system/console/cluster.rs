@@ -109,6 +109,8 @@ fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_rec
     assert!(progress.is_some_and(|line| line.ends_with("replicas left")));
     assert!(cluster.tool("reassign-partitions", &["--list"]).contains("orders-"));
     cluster.tool("topics", &["--create", "--topic", "late", "--replica-assignment", "1:3"]);
+    // The drain may read the topics from any broker.
+    cluster.in_sync("late", 0, 2);
 
     let said = cluster.tool("cluster", &[&drain[..], &["--throttle", "1GB"]].concat());
     for expected in

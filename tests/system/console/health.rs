@@ -67,11 +67,8 @@ fn status_and_overview_follow_brokers_that_die_and_come_back() {
     cluster.restart_with(1, "ottla.console.listener", console);
     cluster.tool("topics", &["--create", "--topic", "orders", "--replica-assignment", "1:2:3"]);
     cluster.tool("topics", &["--create", "--topic", "alone", "--replica-assignment", "3"]);
-    let well = await_status(cluster.setup(1), 0, "All is well");
-    assert!(
-        well.contains("3 nodes, 2 topics, 2 partitions in sync")
-            && well.contains("LOOK     topic alone")
-    );
+    let well = await_status(cluster.setup(1), 0, "3 nodes, 2 topics, 2 partitions in sync");
+    assert!(well.contains("All is well") && well.contains("LOOK     topic alone"), "{well}");
     let mut browser = Browser::new(console);
     browser.await_text("/", "All is well").says("active controller").says("Records in");
 

@@ -51,7 +51,7 @@ fn users_see_and_change_only_what_is_theirs() {
     alice.post("/login", "out", &[]).says("Log in");
     stranger.cookie = cookie;
     stranger.get("/topics").says("Log in").lacks("of-alice");
-    assert!(node.output().contains("User:alice is Denied to log in to the console"));
+    node.says("User:alice is Denied to log in to the console");
     assert!(!node.output().contains(PASSWORD));
 }
 

@@ -313,12 +313,16 @@ impl Cluster {
         });
     }
 
-    /// Waits until a partition has `count` in-sync replicas.
+    /// Waits until every running node reports `count` in-sync replicas. A single node may still
+    /// have the ISR from before a restart.
     #[track_caller]
     pub fn in_sync(&self, topic: &str, partition: i32, count: usize) {
-        until("replicas are in sync", || {
-            (self.partition(topic, partition)?.isr_nodes.len() == count).then_some(())
-        });
+        for (id, _) in (1..).zip(&self.nodes).filter(|(_, node)| node.is_some()) {
+            until("replicas are in sync", || {
+                let known = self.partition_known_to(id, topic, partition)?;
+                (known.isr_nodes.len() == count).then_some(())
+            });
+        }
     }
 }
 

@@ -56,8 +56,9 @@ impl Load {
         std::thread::scope(|scope| {
             for (topic, promises) in TOPICS.iter().zip(&self.topics) {
                 let acknowledged = &self.acknowledged;
+                // Connect first, because `during` may kill the node before the thread runs.
+                let mut client = Client::to(address);
                 scope.spawn(move || {
-                    let mut client = Client::to(address);
                     let mut promises = promises.lock().expect("no panic");
                     while write(&mut client, topic, &mut promises).is_some() {
                         acknowledged.fetch_add(1, Ordering::Relaxed);

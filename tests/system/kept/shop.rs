@@ -1,6 +1,7 @@
 //! The shop: a node and all services that use it, in one directory.
 
 use std::fs;
+use std::io::Write as _;
 use std::net::SocketAddrV4;
 use std::path::Path;
 use std::process::Command;
@@ -278,8 +279,9 @@ impl Shop {
     /// Appends lines to the file that the source connector reads.
     fn type_lines(&self, lines: &str) {
         let path = self.setup.folder().join("connect/lines.txt");
-        let written = fs::read_to_string(&path).unwrap_or_default() + lines;
-        fs::write(path, written).expect("written");
+        // Rewriting the file would truncate it, and the source could then read it from the start.
+        let file = fs::File::options().create(true).append(true).open(path);
+        file.and_then(|mut file| file.write_all(lines.as_bytes())).expect("written");
     }
 
     /// Waits until the sink connector has written each of these lines exactly once.

@@ -9,7 +9,7 @@ use super::stage::{TIERED, TOPIC, node_with_folder, offloaded, read, value, writ
 use crate::harness::client::Client;
 use crate::harness::records::{self, Settings, at, text};
 use crate::harness::tools::Tools;
-use crate::harness::wait::WAIT_TIMEOUT;
+use crate::harness::wait::{WAIT_TIMEOUT, until_true};
 
 const GROUP: &str = "workers";
 
@@ -56,6 +56,7 @@ async fn aborted_transactions_stay_hidden_in_remote_segments() {
         }
     }
     long.abort_transaction().await.expect("aborted");
+    until_true("all 132 records and 13 markers are written", || client.end_offset(TOPIC) >= 145);
     offloaded(&mut client, 145);
     // Small fetches start in the middle of the data from one remote read.
     for bytes in ["1048576", "2500"] {

@@ -93,10 +93,18 @@ async fn share(
     let rows: Vec<_> =
         (0..KEYS).map(|key| format!("INSERT INTO s VALUES ('k{key}', 1);")).collect();
     servers[0].run(&rows.concat());
-    let own = [
-        keys_until(&servers[0], ALONE, |keys| !keys.is_empty() && keys.len() < KEYS).await,
-        keys_until(&servers[1], ALONE, |keys| !keys.is_empty() && keys.len() < KEYS).await,
-    ];
+    // A server also has only some of the keys while it is still processing or about to hand over
+    // tasks, so wait until the servers have all keys between them.
+    let started_at = Instant::now();
+    let own = loop {
+        let is_share = |keys: &BTreeSet<String>| !keys.is_empty() && keys.len() < KEYS;
+        let first = keys_until(&servers[0], ALONE, is_share).await;
+        let second = keys_until(&servers[1], ALONE, is_share).await;
+        if first.is_disjoint(&second) && first.len() + second.len() == KEYS {
+            break [first, second];
+        }
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "keys are not split: {first:?} {second:?}");
+    };
     for server in &servers {
         keys_until(server, "{}", |keys| keys.len() == KEYS).await;
     }
@@ -181,10 +189,14 @@ async fn topics_that_go_with_a_table_do_not_come_back() {
     let is_own = |name: &str| name.contains("query_CTAS_T_");
     loop {
         let (groups, _) = admin.list_groups(&Default::default()).await.expect("answered");
-        if !groups.iter().any(|group| is_own(&group.group_id)) {
+        // The group is deleted once both servers have stopped the query, and its topics after that.
+        let topics = admin.list_topics(true).await.expect("answered");
+        if !groups.iter().any(|group| is_own(&group.group_id))
+            && !topics.iter().any(|topic| is_own(&topic.name))
+        {
             break;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{groups:?}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "not deleted: {groups:?} {topics:?}");
         std::thread::park_timeout(PAUSE);
     }
     let topics = admin.list_topics(true).await.expect("answered").into_iter();

@@ -10,6 +10,7 @@ use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord};
 use ottla_connect::api::json::Json;
 use tempfile::TempDir;
 
+use super::once::STREAMING_READERS;
 use super::{Database, PASSWORD, WAIT_TIMEOUT, events, read};
 use crate::connect::{Worker, wait};
 use crate::node::Node;
@@ -223,6 +224,8 @@ fn slots_follow_a_log_of_other_tables_and_restarts_go_on() {
         let worker =
             Worker::start(&node, folder.path(), &["offset.flush.interval.ms=100"], &[&source]);
         worker.wait_for_states("source", "RUNNING,RUNNING");
+        // A slot that is created after the insert would be past it without ever advancing.
+        wait(|| (database.query("postgres", STREAMING_READERS) == "1").then_some(()));
         let behind = database.query(
             "postgres",
             "INSERT INTO other SELECT generate_series(1, 1000); SELECT pg_current_wal_lsn()",

@@ -13,7 +13,7 @@ use crate::node::Node;
 const ROWS: u32 = 400;
 /// Counts the connectors that have finished their snapshot and are streaming changes. The slot's
 /// `active` column does not show this, because it is also true while the slot is being created.
-const STREAMING_READERS: &str =
+pub(super) const STREAMING_READERS: &str =
     "SELECT count(*) FROM pg_stat_replication WHERE state IN ('catchup', 'streaming')";
 
 #[test]

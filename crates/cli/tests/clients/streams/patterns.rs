@@ -40,6 +40,8 @@ async fn running_tasks_follow_the_topics_of_their_pattern() {
     node.write("in-a", 1, 20..22).await;
     counts.read_to(&[("20", 1), ("21", 1)]).await;
     assert!(counts.words.values().all(|times| times.len() == 1), "{:?}", counts.words);
-    assert_eq!(streams.state(), State::Running);
+    // Tasks also process records during a rebalance.
+    let running = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
+    running.await.expect("in time").expect("running");
     assert!(streams.close(WAIT_TIMEOUT).await);
 }

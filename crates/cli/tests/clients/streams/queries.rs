@@ -154,12 +154,14 @@ async fn copies_of_stores_can_be_read_and_followed() {
         // Together, the active and standby tasks of an instance have all rows.
         let store = second.get_store::<ReadOnlyKeyValueStore<String, i64>>(stale.clone());
         let rows = store.and_then(|store| store.all()).unwrap_or_default();
-        if rows.len() == 4 && rows.iter().all(|(_, count)| *count == 5) {
+        // Listeners are called after the rows become readable.
+        let reported = seen.copied.load(Ordering::Relaxed) + seen.restored.load(Ordering::Relaxed);
+        if rows.len() == 4 && rows.iter().all(|(_, count)| *count == 5) && reported >= 20 {
             break;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{rows:?}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{reported} records reported, rows: {rows:?}");
         counts.read_on().await;
     }
-    assert!(seen.copied.load(Ordering::Relaxed) + seen.restored.load(Ordering::Relaxed) >= 20);
+
     assert!(first.close(WAIT_TIMEOUT).await && second.close(WAIT_TIMEOUT).await);
 }

@@ -335,11 +335,14 @@ async fn promoted_standbys_keep_the_stream_time() {
         assert!(begun.elapsed() < WAIT_TIMEOUT);
         counts.read_on().await;
         let threads = instances.iter().flat_map(KafkaStreams::metadata_for_local_threads);
-        if threads.flat_map(|thread| thread.standby_tasks).any(|standby| standby == task) {
-            break instances.iter().position(|streams| tasks(streams).contains(&task));
+        if threads.flat_map(|thread| thread.standby_tasks).any(|standby| standby == task)
+            && let Some(active) =
+                instances.iter().position(|streams| tasks(streams).contains(&task))
+        {
+            break active;
         }
     };
-    let active = instances.remove(active.expect("assigned"));
+    let active = instances.remove(active);
     assert!(active.close(WAIT_TIMEOUT).await);
     node.write("lines", 0, 0..1).await;
     counts.read_to(&[("0", 50_000)]).await;

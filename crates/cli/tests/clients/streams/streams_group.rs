@@ -120,9 +120,16 @@ async fn standbys_are_found_by_queries_and_take_over() {
         assert!(begun.elapsed() < WAIT_TIMEOUT, "{found:?}");
         counts.read_on().await;
     }
-    let members = described(&node).await.members;
+    // Task offsets reach the coordinator with a later heartbeat.
+    let members = loop {
+        let members = described(&node).await.members;
+        if members.iter().any(|member| !member.task_offsets.is_empty()) {
+            break members;
+        }
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "no task offsets were reported: {members:?}");
+        counts.read_on().await;
+    };
     assert!(members.iter().all(|member| member.client_tags.len() == 1), "{members:?}");
-    assert!(members.iter().any(|member| !member.task_offsets.is_empty()), "{members:?}");
 
     assert!(first.close(WAIT_TIMEOUT).await);
     write(&node, ["a b c d e f"]).await;
