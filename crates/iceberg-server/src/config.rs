@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn credentials_in_a_catalog_uri_are_rejected_and_not_shown() {
-        let error = read(&["iceberg.catalog.uri=https://ann:hush@c"]).err().expect("refused");
+        let error = read(&["iceberg.catalog.uri=https://ann:hush@c"]).err().expect("rejected");
         assert!(error.contains("without credentials") && !error.contains("hush"), "{error}");
     }
 }

@@ -88,9 +88,9 @@ impl Iterator for Rows {
 
     fn next(&mut self) -> Option<Self::Item> {
         let row = self.reader.next()?.map_err(|error| Error::invalid(&self.location, error));
-        Some(
-            row.map(|row| self.placement.row(row, Budget::unlimited()).expect("there is no bound")),
-        )
+        Some(row.map(|row| {
+            self.placement.row(row, Budget::unlimited()).expect("the budget is unlimited")
+        }))
     }
 }
 

@@ -27,7 +27,7 @@ impl Files for OneFile {
 /// Reads a manifest list. Returns true if it is valid.
 pub fn manifest_list(bytes: &[u8]) -> bool {
     let snapshot = json!({"snapshot-id": 1, "timestamp-ms": 0, "manifest-list": "list.avro"});
-    let snapshot = serde_json::from_value(snapshot).expect("it has the required fields");
+    let snapshot = serde_json::from_value(snapshot).expect("the literal is a valid snapshot");
     let files = OneFile(Bytes::copy_from_slice(bytes));
     let reading = pin!(read_list(&files, &snapshot));
     matches!(reading.poll(&mut Context::from_waker(Waker::noop())), Poll::Ready(Ok(_)))

@@ -139,7 +139,7 @@ impl TableMetadata {
             "sort-orders": [{"order-id": 0, "fields": []}],
             "default-sort-order-id": 0,
         });
-        serde_json::from_value(table).expect("these are the members of a table")
+        serde_json::from_value(table).expect("the literal is valid table metadata")
     }
 
     /// Returns the request body that creates the same table in an external REST catalog. If
@@ -174,7 +174,7 @@ impl TableMetadata {
     /// Serializes the metadata file.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("all keys are texts")
+        serde_json::to_vec(self).expect("all map keys are strings")
     }
 
     #[must_use]

@@ -151,7 +151,7 @@ impl Progress {
 
     /// Returns the entries to store in a snapshot summary.
     pub(crate) fn summary(&self) -> Properties {
-        let offsets = serde_json::to_string(&self.next_offsets).expect("numbers are JSON");
+        let offsets = serde_json::to_string(&self.next_offsets).expect("offsets are serializable");
         Properties::from([
             (TOPIC_ID.to_owned(), self.topic_id.clone()),
             (OFFSETS.to_owned(), offsets),

@@ -277,7 +277,7 @@ impl Writer {
     /// # Panics
     /// Panics if called after `commit` has returned `Some` and before it returns `None`.
     pub async fn append(&mut self, record: &Record<'_>) -> Result<(), Error> {
-        assert!(!self.is_committing, "the commit under way would claim this record");
+        assert!(!self.is_committing, "cannot append while a commit is in progress");
         if self.next_offset(record.partition).is_some_and(|next| record.offset < next) {
             return Ok(());
         }

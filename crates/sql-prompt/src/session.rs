@@ -361,7 +361,7 @@ mod tests {
                     "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
                     answer.len()
                 );
-                stream.get_mut().write_all((head + &answer).as_bytes()).expect("an answer");
+                stream.get_mut().write_all((head + &answer).as_bytes()).expect("a response");
             }
         });
         (url, bodies)
@@ -380,7 +380,7 @@ mod tests {
 
     #[tokio::test]
     async fn scripts_run_within_scripts_and_another_server_has_its_own_commands() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let file = |name: &str| folder.path().join(name).display().to_string();
         let inner = "SET 'auto.offset.reset' = 'earliest'; DROP STREAM b;";
         std::fs::write(file("inner.sql"), inner).expect("written");
@@ -393,7 +393,7 @@ mod tests {
         let arguments = Arguments::parse(&[url]).unwrap_or_else(|_| panic!("valid arguments"));
         let mut session = Session::new(&arguments);
         let run = format!("RUN SCRIPT '{}'; DROP STREAM c;", file("outer.sql"));
-        session.run(&run, false).await.expect("taken");
+        session.run(&run, false).await.expect("accepted");
         let text = |body: &Json| body.get("ksql").and_then(Json::as_str).map(str::to_owned);
         let sent: Vec<_> = bodies.try_iter().collect();
         let statements: Vec<_> = sent.iter().filter_map(text).collect();
@@ -402,11 +402,16 @@ mod tests {
         assert!(last.get("streamsProperties").expect("settings").to_string().contains("earliest"));
         assert_eq!(last.get("commandSequenceNumber").and_then(Json::as_i64), Some(9));
         let endless = session.run(&format!("RUN SCRIPT '{}';", file("endless.sql")), false).await;
-        assert!(endless.expect_err("no end").to_string().contains("scripts are nested too deeply"));
+        assert!(
+            endless
+                .expect_err("unbounded recursion")
+                .to_string()
+                .contains("scripts are nested too deeply")
+        );
 
         let (url, bodies) = server(0);
         session.go_to(&format!("{url}/"));
-        session.run("DROP STREAM d;", false).await.expect("taken");
+        session.run("DROP STREAM d;", false).await.expect("accepted");
         let first = bodies.recv().expect("a statement");
         assert_eq!(first.get("commandSequenceNumber"), None);
     }

@@ -179,7 +179,7 @@ impl CommandLog {
         let write = Box::pin(async move { self.producer.send(record).await?.await });
         match self.topic.verified(write).await?.offset {
             // The response for a duplicate batch has no offset.
-            -1 => self.find((&key, &value), after).await,
+            -1 => self.find(&key, &value, after).await,
             offset if offset < after => {
                 let message = "the command topic was truncated; hint: restart the SQL server";
                 let code = ErrorCode::OffsetOutOfRange;
@@ -190,7 +190,7 @@ impl CommandLog {
     }
 
     /// Returns the offset of the first record with this key and value at or after `from`.
-    async fn find(&self, (key, value): (&str, &str), from: i64) -> Result<i64, Error> {
+    async fn find(&self, key: &str, value: &str, from: i64) -> Result<i64, Error> {
         let end = self.end().await?;
         let mut reader = self.reader().await?;
         reader.seek(self.partition(), from)?;
@@ -317,7 +317,7 @@ mod tests {
     fn commands_from_later_releases_keep_their_position() {
         for value in [r#"{"statement":"A;","after":1,"plan":{"version":99}}"#, r#"{"after":1}"#] {
             let command = Command::decode(&record("\"a\"", value)).expect("a command");
-            let planned = command.planned.expect("a place");
+            let planned = command.planned.expect("planning metadata");
             assert!(planned.after == 1 && planned.plan.is_err());
         }
     }

@@ -216,7 +216,8 @@ impl SqlConfig {
         let is_client_secure = is_secure || advertised.starts_with("https://");
         let client =
             is_client_secure.then(|| ClientTls::load(&confluent::tls(&values))).transpose();
-        (self.http, self.client_tls) = (http, client.map_err(|error| refused(&error))?);
+        self.client_tls = client.map_err(|error| refused(&error))?;
+        self.http = http;
         Ok(notices.iter().map(Notice::to_string).collect())
     }
 

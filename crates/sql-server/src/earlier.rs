@@ -378,7 +378,7 @@ mod tests {
     fn carry_out(known: &mut Known, entry: &Entry, evidence: &Evidence) -> Option<String> {
         let Decision::New(plan) = decide(known, entry, evidence) else { panic!("no plan") };
         let parsed = known.engine.parse(&entry.command.statement).expect("a statement");
-        known.engine.carry_out(&parsed[0], &plan).expect("carried out");
+        known.engine.carry_out(&parsed[0], &plan).expect("executed");
         plan.query.map(|query| query.id)
     }
 

@@ -69,7 +69,7 @@ mod tests {
         let mut lines = Lines::default();
         let mut found = Vec::new();
         for piece in ["a", "b\n", "\n \nc\nd", "e", "\nf"] {
-            lines.add(piece.as_bytes()).expect("short");
+            lines.add(piece.as_bytes()).expect("within the line limit");
             found.extend(std::iter::from_fn(|| lines.next()));
         }
         found.extend(lines.rest());

@@ -332,7 +332,7 @@ impl Server {
 
     /// Applies a command immediately, according to its plan.
     pub fn apply(&self, command: &Command, plan: &StatementPlan) -> Result<CommandOutcome, String> {
-        self.apply_to(&self.live, command, (plan, None), true)
+        self.apply_to(&self.live, command, plan, None, true)
     }
 
     /// Applies a command according to its plan. The outcome depends only on the preceding commands.
@@ -343,7 +343,8 @@ impl Server {
         &self,
         live: &Live,
         command: &Command,
-        (plan, wait): (&StatementPlan, Option<Wait>),
+        plan: &StatementPlan,
+        wait: Option<Wait>,
         starts_queries: bool,
     ) -> Result<CommandOutcome, String> {
         let mut known = Known::clone(&live.known());
@@ -367,17 +368,30 @@ impl Server {
                 }
                 if let Some(query) = known.engine.execute_unparsed(plan, &error) {
                     last.query = Some(query.id.clone());
-                    let query = (query, Some(error.message));
+                    let problem = Some(error.message);
                     let partitioning = PartitioningCheck::default();
-                    self.run(live, query, &command.statement, partitioning, starts_queries);
+                    self.run(
+                        live,
+                        query,
+                        problem,
+                        &command.statement,
+                        partitioning,
+                        starts_queries,
+                    );
                 }
                 Vec::new()
             }
         };
         for statement in parsed {
-            let plan = (plan, wait.clone());
-            last =
-                self.apply_statement(live, &mut known, command, &statement, plan, starts_queries)?;
+            last = self.apply_statement(
+                live,
+                &mut known,
+                command,
+                &statement,
+                plan,
+                wait.clone(),
+                starts_queries,
+            )?;
             if let Parsed::Request(Request::AlterSystem(key, value), _) = statement {
                 altered.push((plain_key(&key).to_owned(), value));
             }
@@ -395,7 +409,8 @@ impl Server {
         known: &mut Known,
         command: &Command,
         statement: &Parsed,
-        (plan, wait): (&StatementPlan, Option<Wait>),
+        plan: &StatementPlan,
+        wait: Option<Wait>,
         starts_queries: bool,
     ) -> Result<CommandOutcome, String> {
         let done = |message: String| Ok(CommandOutcome { status: "SUCCESS", message, query: None });
@@ -439,7 +454,7 @@ impl Server {
                 let problem = cause.or(problem.map(|problem| problem.message));
                 let topics = known.engine.mispartitioned_topics(&id);
                 let partitioning = PartitioningCheck::new(topics, &command.properties);
-                self.run(live, (*query, problem), &parsed.text, partitioning, starts_queries);
+                self.run(live, *query, problem, &parsed.text, partitioning, starts_queries);
                 let message = match &parsed.statement {
                     Statement::Create(_) => message,
                     _ => format!("Created query with ID {id}"),
@@ -479,7 +494,8 @@ impl Server {
     fn run(
         &self,
         live: &Live,
-        (query, problem): (PersistentQuery, Option<String>),
+        query: PersistentQuery,
+        problem: Option<String>,
         statement: &str,
         partitioning: PartitioningCheck,
         starts: bool,

@@ -4,6 +4,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use ottla_time::ExponentialBackoff;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -13,8 +14,9 @@ use crate::error::{Refusal, StartError};
 use crate::processing_log;
 use crate::server::Server;
 
-/// Initial and maximum backoff between background attempts.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
+/// Backoff between background attempts.
+const RETRY_BACKOFF: ExponentialBackoff =
+    ExponentialBackoff::new(Duration::from_secs(1), Duration::from_mins(1));
 
 /// How long shutdown waits for a startup attempt before aborting it. The attempt may be waiting for
 /// brokers.
@@ -98,11 +100,10 @@ impl Start {
         let mut is_over = self.is_over.subscribe();
         let starting = async {
             when.await;
-            let mut pause = PAUSES.0;
+            let mut backoff = RETRY_BACKOFF;
             while let Err(error) = self.server(&config).await {
                 tracing::warn!("SQL queries cannot run yet, will retry: {error}");
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(PAUSES.1);
+                tokio::time::sleep(backoff.next_delay()).await;
             }
         };
         tokio::select! {

@@ -245,10 +245,10 @@ impl Engine {
             Statement::Create(create) => self.create(create),
             Statement::CreateAs(create) => self.create_as(create),
             Statement::InsertSelect { target, at, properties, query } => {
-                self.insert_select((target, *at), properties, query)
+                self.insert_select(target, *at, properties, query)
             }
             Statement::InsertValues { target, columns, values } => {
-                self.inserted(target, (columns, values), &self.settings).map(Outcome::Insert)
+                self.inserted(target, columns, values, &self.settings).map(Outcome::Insert)
             }
             Statement::Drop { kind, name, if_exists, deletes_topic } => {
                 self.drop(*kind, name, *if_exists, *deletes_topic)

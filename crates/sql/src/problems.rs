@@ -116,7 +116,8 @@ impl LocationColumns {
 pub(crate) fn reported(
     typed: &Typed,
     columns: &Columns,
-    (query, reporter): (&str, &Reporter),
+    query: &str,
+    reporter: &Reporter,
 ) -> Typed {
     if typed.as_column().is_some() {
         return typed.clone();

@@ -35,7 +35,7 @@ impl RowValue {
         }
         match self {
             Self::Many(row) => row,
-            Self::One(_) => unreachable!("it was made a list"),
+            Self::One(_) => unreachable!("the row was converted to `Many` above"),
         }
     }
 }

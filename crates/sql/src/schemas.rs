@@ -116,7 +116,8 @@ impl MemorySchemas {
     pub fn add(
         &self,
         subject: &str,
-        (kind, text): (SchemaType, &str),
+        kind: SchemaType,
+        text: &str,
         dependencies: Vec<Dependency>,
         id: Option<u32>,
     ) -> Result<u32, String> {
@@ -150,7 +151,7 @@ impl Schemas for MemorySchemas {
     }
 
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String> {
-        self.add(subject, (kind, text), Vec::new(), None)
+        self.add(subject, kind, text, Vec::new(), None)
     }
 
     fn delete(&self, subject: &str) -> Result<(), String> {
@@ -211,6 +212,6 @@ impl Schemas for DryRunSchemas {
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String> {
         let lowest = self.added.registered().schemas.first_key_value().map(|(id, _)| *id);
         let id = lowest.unwrap_or(u32::MAX) - 1;
-        self.added.add(subject, (kind, text), Vec::new(), Some(id))
+        self.added.add(subject, kind, text, Vec::new(), Some(id))
     }
 }

@@ -183,7 +183,7 @@ impl Builder<'_> {
     /// Wraps an expression over `columns` so that its errors are reported.
     fn reported(&self, typed: &Typed, columns: &Columns) -> Typed {
         match &self.reports {
-            Some((query, reporter)) => reported(typed, columns, (query, reporter)),
+            Some((query, reporter)) => reported(typed, columns, query, reporter),
             None => typed.clone(),
         }
     }
@@ -262,10 +262,10 @@ impl Builder<'_> {
                 Ok(Rows::Stream(Flow::of(stream.flat_map_values(mapper, None)?)))
             }
             Step::Join { left, right, kind, within, is_synthetic, by } => {
-                self.join((left, right), used, *kind, *within, *is_synthetic, by)
+                self.join(left, right, used, *kind, *within, *is_synthetic, by)
             }
             Step::ForeignJoin { left, right, key, is_left, subscriptions, name } => self
-                .foreign_join((left, right), used, key, *is_left, subscriptions, *name)
+                .foreign_join(left, right, used, key, *is_left, subscriptions, *name)
                 .map(Rows::Table),
             Step::Aggregate(step) => self.aggregate(step).map(Rows::Table),
         }

@@ -157,7 +157,7 @@ fn stores_and_internal_topics_keep_their_names() {
     let numbers = &mut moved.query.as_mut().expect("a query").numbers;
     assert_eq!(numbers.keys().collect::<Vec<_>>(), ["join-0", "key-0", "key-1"]);
     numbers.values_mut().for_each(|number| *number += 100);
-    let moved = second.carry_out(&parse(&second, JOIN), &moved).expect("carried out");
+    let moved = second.carry_out(&parse(&second, JOIN), &moved).expect("executed");
     let moved_names = internal_topics(&query(moved));
     let shifted: Vec<_> = names
         .iter()
@@ -239,11 +239,11 @@ fn invalid_patterns_are_accepted_only_from_earlier_releases() {
     let source = "CREATE STREAM clicks (at STRING)
          WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON', TIMESTAMP='at', TIMESTAMP_FORMAT='yyyy-MM-dd hh aa');";
     let parsed = parse(&engine, source);
-    let refused = engine.clone().plan(&parsed).expect_err("no pattern of Java");
+    let refused = engine.clone().plan(&parsed).expect_err("an invalid Java pattern");
     let reason =
         "Invalid datetime format for config:TIMESTAMP_FORMAT, reason:Too many pattern letters: a";
     assert_eq!(refused.error.message, reason);
-    let again = engine.clone().plan_again(&parsed).expect("it was taken before");
+    let again = engine.clone().plan_again(&parsed).expect("an earlier release accepted it");
     engine.carry_out(&parsed, &again).expect("a stream");
     let copy = parse(&engine, "CREATE STREAM copy AS SELECT * FROM clicks;");
     let plan = engine.clone().plan(&copy).expect("a plan");
@@ -260,17 +260,17 @@ fn statements_get_provisional_plans_during_a_registry_outage() {
     engine.number_queries_from(7);
     let source =
         parse(&engine, "CREATE STREAM a (x INT) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');");
-    engine.plan_again(&source).expect("nothing to ask for");
+    engine.plan_again(&source).expect("no registry lookup is needed");
     let waiting = parse(&engine, "CREATE STREAM b WITH (VALUE_FORMAT='AVRO') AS SELECT x FROM a;");
     let refused = engine.plan_again(&waiting).expect_err("an outage");
     assert_eq!(refused.outage.as_deref(), Some("connection refused"));
     let plan = engine.provisional_plan(&waiting);
     let query = plan.query.as_ref().expect("a query");
     assert_eq!((&query.id[..], &query.reads[..]), ("CSAS_B_7", &["A".to_owned()][..]));
-    let carried_out = engine.carry_out(&waiting, &plan).expect("its place");
+    let carried_out = engine.carry_out(&waiting, &plan).expect("the provisional plan executes");
     assert!(carried_out.problem.is_some() && !engine.catalog.sources.contains_key("B"));
     let next = parse(&engine, "CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;");
-    let plan = engine.plan_again(&next).expect("nothing to ask for");
+    let plan = engine.plan_again(&next).expect("no registry lookup is needed");
     assert_eq!(plan.query.expect("a query").id, "CTAS_C_8");
 }
 
@@ -281,7 +281,8 @@ fn queries_from_earlier_releases_skip_newer_checks() {
         "CREATE STREAM a (n INT, l ARRAY<INT>) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');";
     plan(&mut engine, &[source]);
     let wild = "CREATE STREAM b AS SELECT COALESCE(n, EXPLODE(l)) AS x FROM a;";
-    let refused = engine.clone().plan(&parse(&engine, wild)).expect_err("rows for some records");
+    let refused =
+        engine.clone().plan(&parse(&engine, wild)).expect_err("a conditional table function");
     assert!(refused.error.message.contains("conditional arguments"), "{}", refused.error);
     let again = engine.clone().plan_again(&parse(&engine, wild)).expect("it ran before");
     let carried_out = engine.carry_out(&parse(&engine, wild), &again).expect("a query");

@@ -261,9 +261,9 @@ fn sources_that_queries_need_are_not_dropped() {
         engine.execute(&parsed[0]).err().map(|error| error.message)
     };
     assert!(
-        refusal("DROP STREAM clicks;").expect("a refusal").contains("read from this source: [S]")
+        refusal("DROP STREAM clicks;").expect("an error").contains("read from this source: [S]")
     );
-    assert!(refusal("DROP STREAM s;").expect("a refusal").contains("[INSERTQUERY_1]"));
+    assert!(refusal("DROP STREAM s;").expect("an error").contains("[INSERTQUERY_1]"));
     assert_eq!(refusal("TERMINATE INSERTQUERY_1;"), None);
     assert_eq!(refusal("DROP STREAM s;"), None);
     assert_eq!(refusal("DROP STREAM clicks;"), None);
@@ -318,7 +318,7 @@ fn topics_are_joined_partition_by_partition() {
     let by_column =
         "CREATE STREAM b AS SELECT user_id, name FROM clicks JOIN users u ON user_id = u.id;";
     let query = run(&mut engine, by_column).expect("a query");
-    engine.check_partitions(&query).expect("the stream is partitioned anew");
+    engine.check_partitions(&query).expect("the stream is repartitioned");
 }
 
 #[test]
@@ -596,8 +596,7 @@ fn schema_id_headers_are_read_but_not_forwarded() {
     let mut engine = Engine::new(schemas.clone(), Surroundings::default());
     engine.topics.insert("orders".to_owned(), TopicSize { partitions: 1, replicas: 1 });
     let text = r#"{"type":"record","name":"R","fields":[{"name":"ID","type":"int"}]}"#;
-    let id =
-        schemas.add("orders-value", (SchemaType::Avro, text), Vec::new(), None).expect("valid");
+    let id = schemas.add("orders-value", SchemaType::Avro, text, Vec::new(), None).expect("valid");
     let statements = "CREATE STREAM orders WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='AVRO');
         CREATE STREAM copies WITH (VALUE_FORMAT='JSON') AS SELECT * FROM orders;";
     let query = run(&mut engine, statements).expect("a query");
@@ -630,7 +629,7 @@ fn recursive_fields_have_columns() {
     {
         engine.topics.insert(topic.to_owned(), TopicSize { partitions: 1, replicas: 1 });
         let subject = format!("{topic}-value");
-        schemas.add(&subject, (kind, text), Vec::new(), None).expect("valid");
+        schemas.add(&subject, kind, text, Vec::new(), None).expect("valid");
         run(
             &mut engine,
             &format!(

@@ -187,7 +187,7 @@ fn create_topics(cluster: &Cluster, service: &str) {
         ..NewTopic::default()
     });
     let created = cluster.admin.create_topics(&topics, Default::default());
-    let created = cluster.runtime.block_on(created).expect("an answer");
+    let created = cluster.runtime.block_on(created).expect("a response");
     assert!(created.iter().all(|(_, created)| created.is_ok()));
 }
 
@@ -306,7 +306,7 @@ impl<'c> Earlier<'c> {
             .collect();
         cluster.runtime.block_on(async {
             let created = cluster.admin.create_topics(&stores, Default::default()).await;
-            assert!(created.expect("an answer").iter().all(|(_, created)| created.is_ok()));
+            assert!(created.expect("a response").iter().all(|(_, created)| created.is_ok()));
         });
         let mut config = cluster.config(service, "http://127.0.0.1:9", service);
         config.registry_url.clone_from(&self.registry);
@@ -522,7 +522,7 @@ fn a_query_waits_for_the_one_before_it_with_its_id() {
 #[test]
 fn a_start_that_fails_leaves_no_query() {
     let cluster = Cluster::start();
-    let folder = tempfile::TempDir::new().expect("a folder");
+    let folder = tempfile::TempDir::new().expect("a temporary directory");
     let file = folder.path().join("statements.sql");
     let write = |last: &str| {
         let statements = format!(
@@ -612,7 +612,7 @@ fn late_drops_delete_no_topic_that_others_use_by_then() {
     let answer = sql.run("DROP STREAM a DELETE TOPIC;").to_string();
     assert!(answer.contains("QUEUED"), "{answer}");
     wait_for_stream(&sql, "B");
-    let topics = cluster.runtime.block_on(cluster.admin.list_topics(true)).expect("answered");
+    let topics = cluster.runtime.block_on(cluster.admin.list_topics(true)).expect("a response");
     assert!(topics.iter().any(|topic| topic.name == "late_"), "the topic of B is gone");
     sql.stop();
     cluster.stop();
@@ -641,7 +641,7 @@ fn tables_have_what_was_written_while_their_server_was_down() {
         for row in 0..KEYS * ROWS {
             let record = ProducerRecord::new("down", r#"{"V":1}"#);
             let record = record.with_key((row % KEYS).to_be_bytes().to_vec());
-            drop(cluster.producer.send(record).await.expect("taken"));
+            drop(cluster.producer.send(record).await.expect("accepted"));
         }
         cluster.producer.flush().await;
     });

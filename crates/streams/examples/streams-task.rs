@@ -38,7 +38,7 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     let records = records.parse().expect("a number of records");
-    let produced = run(application, records).expect("a task that works");
+    let produced = run(application, records).expect("the task runs");
     println!("{application}: {records} records, {produced} written");
     ExitCode::SUCCESS
 }

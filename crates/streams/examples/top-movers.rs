@@ -101,7 +101,7 @@ mod tests {
             let change = f64::from(stock) * if stock % 2 == 0 { 1.0 } else { -1.0 };
             trades.pipe_input_at(&symbol, 100.0 + change, 2000)?;
         }
-        let next_day = i64::try_from(DAY.as_millis()).expect("a day is short");
+        let next_day = i64::try_from(DAY.as_millis()).expect("a day fits in an i64");
         trades.pipe_input_at("S1", 50.0, next_day)?;
         let rankings = rankings.read_key_values_to_map()?;
         let Json(ranking) = &rankings[&0];

@@ -281,7 +281,7 @@ impl<'a> GlobalThread<'a> {
             .collect();
         let seen = reader.consumer.cluster().metadata();
         let topics = application.global.topic_ids(&seen);
-        let positions = open_state(application, &topics, (&starts, &ends))?;
+        let positions = open_state(application, &topics, &starts, &ends)?;
         let options = TaskOptions {
             id: TaskId::new(-1, -1),
             wall_clock: reader.consumer.cluster().now_ms(),
@@ -379,7 +379,8 @@ impl GlobalThread<'_> {
 fn open_state(
     application: &Application,
     topics: &TopicIds,
-    (starts, ends): (&Positions, &Positions),
+    starts: &Positions,
+    ends: &Positions,
 ) -> Result<Positions> {
     let stores = &application.global.stores;
     let on_disk: Vec<Arc<str>> = stores

@@ -125,7 +125,7 @@ impl Catalog for BucketCatalog {
 
 impl Version {
     fn number(&self) -> u64 {
-        number_of(&self.location).expect("the versions of this catalog have numbers")
+        number_of(&self.location).expect("metadata file names contain a version number")
     }
 }
 

@@ -92,7 +92,7 @@ impl ForeignCatalog {
         let body = Bytes::from(body.map(Value::to_string).unwrap_or_default());
         let send = || {
             let token = self.token.lock().clone();
-            self.send(method.clone(), uri, token, ("application/json", body.clone()))
+            self.send(method.clone(), uri, token, "application/json", body.clone())
         };
         let Some(credential) = &self.config.credential else { return send().await };
         if self.token.lock().is_some() {
@@ -113,8 +113,15 @@ impl ForeignCatalog {
         let form = format!(
             "grant_type=client_credentials&client_id={id}&client_secret={secret}&scope={scope}"
         );
-        let form = ("application/x-www-form-urlencoded", form.into());
-        let granted = self.send(Method::POST, &self.config.token_uri, None, form).await?;
+        let granted = self
+            .send(
+                Method::POST,
+                &self.config.token_uri,
+                None,
+                "application/x-www-form-urlencoded",
+                form.into(),
+            )
+            .await?;
         let token = granted.accepted("a token")?["access_token"].as_str().map(str::to_owned);
         *self.token.lock() = token.map(Secret);
         Ok(())
@@ -125,7 +132,8 @@ impl ForeignCatalog {
         method: Method,
         uri: &str,
         token: Option<Secret>,
-        (kind, body): (&str, Bytes),
+        kind: &str,
+        body: Bytes,
     ) -> Result<CatalogResponse, Error> {
         let mut request = Request::builder().method(method).uri(uri).header(CONTENT_TYPE, kind);
         if let Some(Secret(token)) = token {

@@ -39,7 +39,8 @@ async fn open(store: &Arc<MemoryStore>) -> Result<Table, Error> {
 }
 
 async fn open_with(store: &Arc<MemoryStore>, jobs: &JobMonitor) -> Result<Table, Error> {
-    let topic = TableTopic::read("t", Uuid::default(), 1, |_| Some("raw")).expect("on");
+    let topic =
+        TableTopic::read("t", Uuid::default(), 1, |_| Some("raw")).expect("Iceberg is enabled");
     let catalog = Arc::new(BucketCatalog::new(store.clone()));
     Table::open(store.clone(), catalog, Arc::new(Memory::new(1 << 30)), &topic, jobs).await
 }
@@ -126,7 +127,7 @@ async fn a_writer_whose_next_version_was_deleted_as_old_commits_nothing() {
     let nothing = ottla_iceberg::Commit::default();
     let mut newest = old.clone();
     for _ in 0..110 {
-        newest = catalog.commit("t", &newest, &nothing).await.expect("taken");
+        newest = catalog.commit("t", &newest, &nothing).await.expect("accepted");
     }
     let version = |number| format!("{FOLDER}/metadata/v{number}.metadata.json");
     assert!(!store.keys().contains(&version(2)));
@@ -160,7 +161,7 @@ async fn upkeep_leaves_the_files_of_the_table_and_those_beside_it() {
     for _ in 0..4 {
         write(&mut table, 2).await.expect("committed");
     }
-    table.keep_up(&EAGER).await.expect("kept up");
+    table.keep_up(&EAGER).await.expect("maintenance succeeds");
     table.delete_orphans().await.expect("deleted");
     assert_eq!(checked_rows(&store).await, 8);
     let keys = store.keys();

@@ -156,8 +156,8 @@ mod tests {
         let mut counts = BTreeMap::new();
         for name in (0..300).map(|number| format!("t{number}")) {
             let topic = |mode| TableTopic::read(&name, Uuid::default(), 1, move |_| Some(mode));
-            let raw = topic("raw").expect("on");
-            let schema = topic("schema").expect("on");
+            let raw = topic("raw").expect("Iceberg is enabled");
+            let schema = topic("schema").expect("Iceberg is enabled");
             assert_eq!(owner(&members, &schema), Some(2));
             let first = owner(&members, &raw);
             assert!(first == Some(3) || owner(&members[..2], &raw) == first, "{name}");

@@ -113,7 +113,7 @@ impl Table {
 
     /// Writes the copy of the progress that brokers read. No records may be pending.
     pub async fn publish_progress(&mut self) -> Result<(), StoreError> {
-        assert!(!self.writer.has_pending(), "logs would give up records that are not committed");
+        assert!(!self.writer.has_pending(), "cannot publish uncommitted progress");
         let bytes = self.writer.progress().to_bytes().into();
         self.store.put(&Progress::published_key(&self.name), bytes).await
     }

@@ -193,7 +193,7 @@ fn widen(
             }
             innermost.unwrap_or(Placement::Same)
         }
-        _ => unreachable!("the column fits"),
+        _ => unreachable!("the types were checked for compatibility"),
     }
 }
 

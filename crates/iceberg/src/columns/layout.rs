@@ -66,7 +66,7 @@ fn kafka_field() -> Field {
         {"id": 6, "name": "headers", "required": true, "type": headers},
     ]});
     let field = json!({"id": 1, "name": KAFKA, "required": true, "type": kafka});
-    serde_json::from_value(field).expect("this is a field")
+    serde_json::from_value(field).expect("the literal is a valid field")
 }
 
 fn kafka_value(record: &Record<'_>) -> Value {
@@ -157,7 +157,7 @@ impl Columns {
         record: &Record<'_>,
         value: Option<Value>,
     ) -> Vec<Value> {
-        self.row(layout, record, Vec::from_iter(value)).expect("our own layouts have no bounds")
+        self.row(layout, record, Vec::from_iter(value)).expect("built-in layouts have no limits")
     }
 
     fn extend(&mut self, layout: &Layout) -> Result<Placement, String> {

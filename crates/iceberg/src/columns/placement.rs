@@ -57,7 +57,7 @@ impl Placement {
     ) -> Result<Vec<Value>, String> {
         match self.place(Value::Struct(values), &mut budget, placeholder)? {
             Value::Struct(row) => Ok(row),
-            _ => unreachable!("a struct is placed as a struct"),
+            _ => unreachable!("a struct always maps to a struct"),
         }
     }
 

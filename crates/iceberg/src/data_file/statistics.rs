@@ -22,7 +22,7 @@ pub fn describe(location: String, summary: &Summary) -> DataFile {
     };
     // Queries cannot use the bounds of list elements.
     for leaf in summary.leaves.iter().filter(|leaf| !leaf.is_repeated).take(FIELDS_MAX) {
-        let id = leaf.id.expect("all fields of a table have ids").into();
+        let id = leaf.id.expect("every table field has an ID").into();
         file.column_sizes.insert(id, leaf.bytes as i64);
         file.value_counts.insert(id, leaf.value_count as i64);
         file.null_counts.insert(id, leaf.null_count as i64);

@@ -179,7 +179,7 @@ impl fmt::Display for Primitive {
             Self::Other(name) => f.write_str(name),
             plain => {
                 let found = NAMES.into_iter().find(|(_, known)| known == plain);
-                f.write_str(found.expect("all others have a name").0)
+                f.write_str(found.expect("every unparameterized type is in `NAMES`").0)
             }
         }
     }

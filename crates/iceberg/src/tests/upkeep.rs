@@ -27,7 +27,8 @@ fn merges_leave_few_files_with_the_same_rows_and_offsets() {
     bench.merge(&Limits::default());
     assert_eq!(bench.table.snapshots.len(), 7);
     commit_each(&mut bench, 13);
-    let (rows, progress) = (bench.rows(), Progress::of(&bench.table));
+    let rows = bench.rows();
+    let progress = Progress::of(&bench.table);
     let manifests = |bench: &Bench| {
         run(manifest::read_list(&*bench.store, bench.table.current_snapshot().unwrap())).unwrap()
     };

@@ -160,7 +160,7 @@ impl Pending {
 
     /// Returns all pending files. Call [`Pending::close_all`] first.
     pub fn files(&self) -> Vec<DataFile> {
-        assert!(self.open.is_empty(), "the indexes of files would have holes");
+        assert!(self.open.is_empty(), "all files must be closed first");
         self.written.values().cloned().collect()
     }
 
@@ -210,7 +210,7 @@ impl Pending {
             return Ok(());
         };
         self.open_bytes -= open.bytes();
-        let file = open.file.write(files).await?.expect("a file is opened for a row");
+        let file = open.file.write(files).await?.expect("an open file has at least one row");
         self.written_bytes += file.bytes;
         self.written.insert(open.next.file, file);
         Ok(())

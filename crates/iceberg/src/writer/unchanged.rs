@@ -153,7 +153,7 @@ impl Unchanged {
         live: &[Live],
         keys: &mut Keys,
     ) -> Result<Filling, Error> {
-        let placeholder = self.placeholder.clone().expect("there are rows with placeholders");
+        let placeholder = self.placeholder.clone().expect("a placeholder is configured");
         let mut chains: Vec<_> = std::mem::take(&mut self.chains).into_iter().collect();
         chains.sort_by_key(|(_, chain)| chain.record);
         for (_, chain) in &mut chains {

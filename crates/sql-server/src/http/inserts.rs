@@ -252,7 +252,7 @@ fn record(
         values.push(expression(value, kind));
         columns.push(column);
     }
-    let record = engine.inserted(target, (&columns, &values), settings);
+    let record = engine.inserted(target, &columns, &values, settings);
     record.map_err(|error| refused(error.message))
 }
 

@@ -54,7 +54,7 @@ pub(super) fn run(server: &Arc<Server>, mut request: Request) -> Result<Response
     let server = Arc::clone(server);
     tokio::spawn(async move {
         match upgrade.await {
-            Ok(upgraded) => serve(&server, (&query, &headers), TokioIo::new(upgraded)).await,
+            Ok(upgraded) => serve(&server, &query, &headers, TokioIo::new(upgraded)).await,
             Err(error) => tracing::debug!(%error, "WebSocket upgrade failed"),
         }
     });
@@ -70,11 +70,11 @@ pub(super) fn run(server: &Arc<Server>, mut request: Request) -> Result<Response
 }
 
 /// Sends a result until it ends or the client closes the connection.
-async fn serve(server: &Arc<Server>, request: (&str, &HeaderMap), socket: Socket) {
+async fn serve(server: &Arc<Server>, query: &str, headers: &HeaderMap, socket: Socket) {
     let (mut reader, mut writer) = tokio::io::split(socket);
     let (pings, mut pinged) = tokio::sync::mpsc::channel(1);
     let outcome = tokio::select! {
-        outcome = send(server, request, &mut writer, &mut pinged) => outcome,
+        outcome = send(server, query, headers, &mut writer, &mut pinged) => outcome,
         () = read(&mut reader, pings) => Ok(()),
     };
     let (code, reason) = match &outcome {
@@ -93,7 +93,8 @@ async fn serve(server: &Arc<Server>, request: (&str, &HeaderMap), socket: Socket
 
 async fn send(
     server: &Arc<Server>,
-    (query, headers): (&str, &HeaderMap),
+    query: &str,
+    headers: &HeaderMap,
     writer: &mut WriteHalf<Socket>,
     pinged: &mut tokio::sync::mpsc::Receiver<Vec<u8>>,
 ) -> Result<(), Refusal> {

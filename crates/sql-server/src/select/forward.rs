@@ -58,7 +58,8 @@ impl ForwardedRows {
     pub async fn read(
         server: &Server,
         host: &str,
-        (statement, session): (&str, &Session),
+        statement: &str,
+        session: &Session,
         partitions: &BTreeSet<i32>,
         timeout: Duration,
     ) -> Result<Self, ReadError> {

@@ -196,7 +196,7 @@ impl Field {
             .and_then(shown)
             .or_else(|| self.current.filter(|format| !format.is_unrecognized()).and_then(shown))
             .or_else(|| shown((self.guess)(data)))
-            .expect("a guessed format fits the bytes that it was guessed from");
+            .expect("data can be shown in its detected format");
         if self.current.replace(format) != Some(format) {
             self.is_announced = false;
         }

@@ -411,8 +411,15 @@ impl Pull {
         if self.is_here(host) {
             return Ok(self.read_here(Some(partitions), result).await?);
         }
-        let query = (&self.text[..], &self.session);
-        let mut rows = ForwardedRows::read(&self.server, host, query, partitions, timeout).await?;
+        let mut rows = ForwardedRows::read(
+            &self.server,
+            host,
+            &self.text[..],
+            &self.session,
+            partitions,
+            timeout,
+        )
+        .await?;
         while result.left > 0
             && let Some(rows) = rows.next(&result.problems).await?
         {

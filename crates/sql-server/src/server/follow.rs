@@ -239,7 +239,7 @@ impl Server {
             Decision::Made(plan) | Decision::New(plan) => (plan, None),
             Decision::Waits(plan, wait) => (plan, Some(wait)),
         };
-        let applied = self.apply_to(live, command, (&plan, waits.clone()), starts_queries);
+        let applied = self.apply_to(live, command, &plan, waits.clone(), starts_queries);
         let outcome = applied.unwrap_or_else(|message| {
             // The previous release accepted passwords in ALTER SYSTEM, so do not log the text.
             let is_setting = command.id == ALTER_SYSTEM;

@@ -32,10 +32,10 @@ pub(super) async fn run(
     loop {
         let problem = match &assertion.subject {
             AssertedThing::Topic(name, wanted) => {
-                topic(server, (name, wanted), assertion.exists).await?
+                topic(server, name, wanted, assertion.exists).await?
             }
             AssertedThing::Schema(subject, id) => {
-                schema(server, (subject.as_deref(), *id), assertion.exists).await?
+                schema(server, subject.as_deref(), *id, assertion.exists).await?
             }
         };
         let Some(problem) = problem else { break };
@@ -60,7 +60,8 @@ pub(super) async fn run(
 
 async fn topic(
     server: &Server,
-    (name, wanted): (&str, &Properties),
+    name: &str,
+    wanted: &Properties,
     exists: bool,
 ) -> Result<Option<String>, Refusal> {
     let topics = server.topics().await?;
@@ -87,7 +88,8 @@ async fn topic(
 
 async fn schema(
     server: &Server,
-    (subject, id): (Option<&str>, Option<i64>),
+    subject: Option<&str>,
+    id: Option<i64>,
     exists: bool,
 ) -> Result<Option<String>, Refusal> {
     let schemas = server.known().engine.schemas.clone();

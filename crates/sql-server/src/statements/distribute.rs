@@ -153,8 +153,14 @@ pub(super) async fn run(
     }
     let dropped = topic_to_delete(command, &before.engine);
     if outcome.is_none() {
-        let sent = (Arc::clone(server), command.clone(), session.clone(), trial.clone());
-        tokio::spawn(finish_later(sent, offset, dropped.clone()));
+        tokio::spawn(finish_later(
+            Arc::clone(server),
+            command.clone(),
+            session.clone(),
+            trial.clone(),
+            offset,
+            dropped.clone(),
+        ));
     }
     let (status, message, query) = match outcome {
         Some(outcome) if outcome.status == "ERROR" => {
@@ -199,7 +205,10 @@ fn topic_to_delete(command: &Parsed, engine: &Engine) -> Option<Arc<Source>> {
 /// Finishes a command after the client was told that it is queued. Resubmits the command if it is
 /// void, and deletes a dropped source's topic only after the drop has been applied.
 fn finish_later(
-    (server, command, session, trial): (Arc<Server>, Parsed, Session, Engine),
+    server: Arc<Server>,
+    command: Parsed,
+    session: Session,
+    trial: Engine,
     offset: i64,
     dropped: Option<Arc<Source>>,
 ) -> Pin<Box<dyn Future<Output = ()> + Send>> {

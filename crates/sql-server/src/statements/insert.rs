@@ -95,7 +95,7 @@ pub(super) async fn run(
                 continue;
             };
             let refused = |message: &str| Refusal::of_statement(message, &parsed.text);
-            let record = known.engine.inserted(target, (columns, values), &settings);
+            let record = known.engine.inserted(target, columns, values, &settings);
             made.push((record.map_err(|error| refused(&error.message))?, parsed.text.clone()));
             if !session.is_on(&own, "ksql.insert.into.values.enabled") {
                 is_disabled = is_disabled.or_else(|| Some(refused(DISABLED)));

@@ -120,7 +120,8 @@ pub(super) fn running(server: &Server, running: &Running) -> Json {
     let known = server.known();
     let id = &running.query.id;
     let sink = known.engine.running.get(id).map(|query| query.writes.clone());
-    let (state, topic) = (running.state(), &running.query.sink_topic);
+    let state = running.state();
+    let topic = &running.query.sink_topic;
     let topics = Some(topic).filter(|topic| !topic.is_empty());
     let mut shown = object([
         ("queryString", text(&running.statement)),

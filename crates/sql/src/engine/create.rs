@@ -114,7 +114,7 @@ impl Engine {
         };
         let (key, value) = self.formats(&with)?;
         let wrap = with.truth("WRAP_SINGLE_VALUE")?;
-        let columns = self.columns(create, (&topic, &key, &value), wrap == Some(false), version)?;
+        let columns = self.columns(create, &topic, &key, &value, wrap == Some(false), version)?;
         let is_key = |column: &&Column| column.role == ColumnRole::Key;
         let keys = columns.iter().filter(is_key).count();
         if create.kind == SourceKind::Table && keys == 0 {
@@ -202,7 +202,9 @@ impl Engine {
     fn columns(
         &self,
         create: &CreateSource,
-        (topic, key, value): (&str, &Format, &Format),
+        topic: &str,
+        key: &Format,
+        value: &Format,
         has_bare_value: bool,
         version: PlanVersion,
     ) -> Result<Vec<Column>> {
@@ -239,7 +241,8 @@ impl Engine {
                 &format!("{topic}-{}", part.to_lowercase()),
                 format,
                 part,
-                (id.is_some(), has_bare_value),
+                id.is_some(),
+                has_bare_value,
                 version,
             )?;
             let inferred = inferred.into_iter().map(|(name, kind)| Column {
@@ -261,7 +264,8 @@ impl Engine {
         subject: &str,
         format: &Format,
         part: &str,
-        (has_id, has_bare_value): (bool, bool),
+        has_id: bool,
+        has_bare_value: bool,
         version: PlanVersion,
     ) -> Result<Vec<(String, SqlType)>> {
         let Some(schema) = registered::writer(format, subject, &*self.schemas)? else {

@@ -88,7 +88,7 @@ impl Engine {
         for (column, index) in columns.iter_mut().zip(&planned.key_indexes) {
             column.role = if index.is_some() { ColumnRole::Key } else { ColumnRole::Value };
         }
-        let with_reports = |typed: &Typed| reported(typed, &planned.rows.columns, ("", reporter));
+        let with_reports = |typed: &Typed| reported(typed, &planned.rows.columns, "", reporter);
         let filter = match &*planned.rows.step {
             Step::Filter(_, test) => Some(with_reports(test)),
             _ => None,

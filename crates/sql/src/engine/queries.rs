@@ -225,7 +225,8 @@ impl Engine {
 
     pub(super) fn insert_select(
         &mut self,
-        (target, at): (&str, Location),
+        target: &str,
+        at: Location,
         properties: &Properties,
         query: &Query,
     ) -> Result<Outcome> {

@@ -36,7 +36,8 @@ impl Engine {
     pub fn inserted(
         &self,
         name: &str,
-        (columns, values): (&[String], &[Expr]),
+        columns: &[String],
+        values: &[Expr],
         settings: &Settings,
     ) -> Result<InsertedRecord> {
         let source = self.target(name)?;

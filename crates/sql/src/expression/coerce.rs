@@ -40,7 +40,7 @@ impl Compiler<'_> {
             (SqlType::Array(element), Expr::Array(items)) => {
                 let mut element = Some((**element).clone());
                 for inner in items {
-                    element = self.widened_in(element, inner, (&common, item))?;
+                    element = self.widened_in(element, inner, &common, item)?;
                 }
                 return Ok(element.map(SqlType::array));
             }
@@ -48,8 +48,8 @@ impl Compiler<'_> {
                 let mut key = Some((**key).clone());
                 let mut value = Some((**value).clone());
                 for (inner_key, inner_value) in entries {
-                    key = self.widened_in(key, inner_key, (&common, item))?;
-                    value = self.widened_in(value, inner_value, (&common, item))?;
+                    key = self.widened_in(key, inner_key, &common, item)?;
+                    value = self.widened_in(value, inner_value, &common, item)?;
                 }
                 return Ok(key.zip(value).map(|(key, value)| SqlType::map(key, value)));
             }
@@ -58,7 +58,7 @@ impl Compiler<'_> {
                 for (name, inner) in items {
                     let index = fields.iter().position(|(field, _)| field == name);
                     let known = index.map(|index| fields[index].1.clone());
-                    let Some(kind) = self.widened_in(known, inner, (&common, item))? else {
+                    let Some(kind) = self.widened_in(known, inner, &common, item)? else {
                         continue;
                     };
                     match index {
@@ -92,7 +92,8 @@ impl Compiler<'_> {
         &mut self,
         common: Option<SqlType>,
         inner: &Expr,
-        (outer, item): (&SqlType, &Expr),
+        outer: &SqlType,
+        item: &Expr,
     ) -> Result<Option<SqlType>> {
         with_room(|| self.widened(common, inner)).or_else(|error| {
             if !error.message.starts_with("operator does not exist") {

@@ -211,7 +211,7 @@ impl Compiler<'_> {
         let one = new_one.as_ref().unwrap_or(one);
         let two = new_two.as_ref().unwrap_or(two);
         let typed = (self.any(one)?, self.any(two)?);
-        compare(operator, (one, typed.0), (two, typed.1))
+        compare(operator, one, typed.0, two, typed.1)
     }
 
     fn field(&mut self, inner: &Expr, name: &str) -> Result<Typed> {

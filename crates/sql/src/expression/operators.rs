@@ -110,7 +110,7 @@ fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> Call
             let (Some(a), Some(b)) = (a.as_decimal(), b.as_decimal()) else {
                 return Err("an operand is not a number".to_owned());
             };
-            decimal(operator, &a, &b, (*precision, *scale))
+            decimal(operator, &a, &b, *precision, *scale)
         }
         _ => {
             let a = a.as_i64().unwrap_or_default();
@@ -138,7 +138,8 @@ fn decimal(
     operator: Arithmetic,
     a: &Decimal,
     b: &Decimal,
-    (precision, scale): (u32, u32),
+    precision: u32,
+    scale: u32,
 ) -> CallResult {
     let by_zero = || "Division by zero".to_owned();
     let digits = i32::try_from(scale).unwrap_or(i32::MAX);
@@ -172,8 +173,10 @@ fn is_comparable(operator: Comparison, one: &SqlType, two: &SqlType) -> bool {
 /// Compiles a comparison. Null is not equal to, less than or greater than any value.
 pub(super) fn compare(
     operator: Comparison,
-    (left, one): (&Expr, Typed),
-    (right, two): (&Expr, Typed),
+    left: &Expr,
+    one: Typed,
+    right: &Expr,
+    two: Typed,
 ) -> Result<Typed> {
     match (&one.kind, &two.kind) {
         (Some(a), Some(b)) if !is_comparable(operator, a, b) => {

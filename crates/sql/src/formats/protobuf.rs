@@ -198,7 +198,7 @@ mod tests {
     fn index_of_a_late_message_takes_two_bytes() {
         let text: String = (0..71).map(|number| format!("message M{number} {{}} ")).collect();
         let schema = ProtobufSchema::parse(&text, &[]).expect("valid");
-        let message = find(&schema, Some("M70")).expect("there");
+        let message = find(&schema, Some("M70")).expect("the message exists");
         assert_eq!(index_of(&message), [2, 0x8c, 1]);
     }
 }

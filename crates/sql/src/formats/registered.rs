@@ -119,14 +119,16 @@ pub fn ensure(
         let Some(schema) = writer(format, layout.subject, schemas)? else {
             refuse!("Schema with id {id} does not exist in the Schema Registry.")
         };
+        if !is_result {
+            return Ok(());
+        }
+        if schema.refusals.writes.is_some() {
+            return Err(refused(layout.subject, &schema));
+        }
         let check_as = |version| {
             check(layout, &infer(format, &schema, is_key, layout.is_bare, version)?, is_key)
         };
-        return match is_result {
-            true if schema.refusals.writes.is_some() => Err(refused(layout.subject, &schema)),
-            true => check_as(PlanVersion::V1).or_else(|_| check_as(PlanVersion::LATEST)),
-            false => Ok(()),
-        };
+        return check_as(PlanVersion::V1).or_else(|_| check_as(PlanVersion::LATEST));
     }
     if !is_result && writer(format, layout.subject, schemas)?.is_some() {
         return Ok(());

@@ -24,11 +24,14 @@ impl Parser<'_> {
         let partition_by =
             if self.takes_all(&["PARTITION", "BY"]) { Some(self.expressions()?) } else { None };
         let having = if self.takes("HAVING") { Some(self.expression()?) } else { None };
-        let emit = match self.takes("EMIT") {
-            true if self.takes("CHANGES") => Some(Emit::Changes),
-            true if self.takes("FINAL") => Some(Emit::Final),
-            true => return Err(self.expecting("{'CHANGES', 'FINAL'}")),
-            false => None,
+        let emit = if !self.takes("EMIT") {
+            None
+        } else if self.takes("CHANGES") {
+            Some(Emit::Changes)
+        } else if self.takes("FINAL") {
+            Some(Emit::Final)
+        } else {
+            return Err(self.expecting("{'CHANGES', 'FINAL'}"));
         };
         let limit = if self.takes("LIMIT") { Some(self.limit()?) } else { None };
         Ok(Query {

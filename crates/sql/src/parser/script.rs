@@ -163,7 +163,7 @@ mod tests {
         };
         assert_eq!(*print, wanted);
         let refused = script("DEFINE a = 'b';\n  SHOW ${a};", &HashMap::new(), &mut HashMap::new());
-        let message = refused.expect_err("nothing to show").message;
+        let message = refused.expect_err("a syntax error").message;
         assert!(message.starts_with("line 2:8: Syntax Error\nExpecting"), "{message}");
     }
 }

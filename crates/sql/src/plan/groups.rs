@@ -105,9 +105,11 @@ impl Planner<'_> {
     pub(super) fn group(
         &self,
         names: &Names,
-        (relation, keys): (Relation, Keys),
+        relation: Relation,
+        keys: Keys,
         query: &Query,
-        (groups, items): (Vec<Expr>, Vec<Item>),
+        groups: Vec<Expr>,
+        items: Vec<Item>,
     ) -> Result<Grouped> {
         self.check_groups(names, query, &groups, &items)?;
         let mut calls: Vec<Expr> = Vec::new();
@@ -157,7 +159,7 @@ impl Planner<'_> {
             refuse!("Non-aggregate HAVING expression not part of GROUP BY: {column}");
         }
         let (relation, keys, has_nested_state) =
-            self.grouped(names, (relation, keys), query, &groups, &calls)?;
+            self.grouped(names, relation, keys, query, &groups, &calls)?;
         let words = |expression: &Expr| names.inside(expression).to_string();
         let groups =
             groups.iter().enumerate().map(|(number, group)| (group_name(number), words(group)));
@@ -170,7 +172,8 @@ impl Planner<'_> {
     fn grouped(
         &self,
         names: &Names,
-        (input, keys): (Relation, Keys),
+        input: Relation,
+        keys: Keys,
         query: &Query,
         groups: &[Expr],
         calls: &[Expr],

@@ -113,16 +113,17 @@ impl Planner<'_> {
     pub(super) fn join(
         &self,
         names: &mut Names,
-        (left, keys): (Relation, Keys),
+        left: Relation,
+        keys: Keys,
         join: &JoinClause,
         number: usize,
     ) -> Result<(Relation, Keys)> {
         let named = names.sources[number].clone();
         let right = self.source(names, &named);
-        let condition = self.join_condition(names, (&left, &right), join, number)?;
-        check_windows(names, number, (&left, &right))?;
+        let condition = self.join_condition(names, &left, &right, join, number)?;
+        check_windows(names, number, &left, &right)?;
         let left_name = &names.sources[number - 1].alias.clone();
-        check_kinds((&left, &right), join, (left_name, &named.alias))?;
+        check_kinds(&left, &right, join, left_name, &named.alias)?;
         self.check_types(&condition)?;
         let right_keys = Keys::of_source(names, &named);
         let column = |expression: &Expr| match names.inside(expression) {
@@ -149,7 +150,7 @@ impl Planner<'_> {
             }
         }
         if left.kind == SourceKind::Table && !is_left_keyed {
-            return self.foreign_join(names, (left, keys), right, join, condition);
+            return self.foreign_join(names, left, keys, right, join, condition);
         }
         let key_format = match (&left.key_format, is_left_keyed) {
             (format, false) if format.kind == FormatKind::None => right.key_format.clone(),
@@ -226,7 +227,8 @@ impl Planner<'_> {
     fn join_condition(
         &self,
         names: &Names,
-        (left, right): (&Relation, &Relation),
+        left: &Relation,
+        right: &Relation,
         join: &JoinClause,
         number: usize,
     ) -> Result<Condition> {
@@ -289,7 +291,8 @@ impl Planner<'_> {
     fn foreign_join(
         &self,
         names: &Names,
-        (left, keys): (Relation, Keys),
+        left: Relation,
+        keys: Keys,
         right: Relation,
         join: &JoinClause,
         condition: Condition,
@@ -354,11 +357,7 @@ impl Relation {
     }
 }
 
-fn check_windows(
-    names: &Names,
-    number: usize,
-    (left, right): (&Relation, &Relation),
-) -> Result<()> {
+fn check_windows(names: &Names, number: usize, left: &Relation, right: &Relation) -> Result<()> {
     let left_name = &names.sources[number - 1].source.name;
     let right_name = &names.sources[number].source.name;
     let (one, two) = match (left.window, right.window) {
@@ -390,9 +389,11 @@ fn check_windows(
 }
 
 fn check_kinds(
-    (left, right): (&Relation, &Relation),
+    left: &Relation,
+    right: &Relation,
     join: &JoinClause,
-    (left_name, right_name): (&str, &str),
+    left_name: &str,
+    right_name: &str,
 ) -> Result<()> {
     let kind = describe(join.kind);
     match (left.kind, right.kind) {

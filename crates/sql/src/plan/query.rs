@@ -2,6 +2,7 @@
 
 use ottla_java::similar::nearest;
 
+use super::groups::Grouped;
 use super::items::{Item, expand};
 use super::joins::{check_formats, check_shared_topics};
 use super::names::{Named, Names};
@@ -219,12 +220,12 @@ impl Planner<'_> {
             check_reserved(&query.items)?;
         }
         let first = names.sources[0].clone();
-        let mut rows = (self.source(&names, &first), Keys::of_source(&names, &first));
+        let mut relation = self.source(&names, &first);
+        let mut keys = Keys::of_source(&names, &first);
         for (number, join) in query.joins.iter().enumerate() {
-            rows = self.join(&mut names, rows, join, number + 1)?;
+            (relation, keys) = self.join(&mut names, relation, keys, join, number + 1)?;
         }
         names.selects_synthetic |= self.keeps_earlier_synthetic(&names, sink);
-        let (mut relation, keys) = rows;
         if relation.kind == SourceKind::Table
             && query.group_by.is_some()
             && version > PlanVersion::V1
@@ -259,34 +260,34 @@ impl Planner<'_> {
         let shown = shown(query, &groups, &items);
         if query.group_by.is_some() {
             check_formats(&names, "GROUP BY")?;
-            let grouped = self.group(&names, (relation, keys), query, (groups, items))?;
+            let grouped = self.group(&names, relation, keys, query, groups, items)?;
             let mut relation = grouped.relation;
             if let Some(having) = &grouped.having {
                 let test = self.condition(&relation, having, "HAVING", &grouped.shown)?;
                 relation = relation.clone().then(Step::Filter(relation, test));
             }
-            let result = (grouped.keys, grouped.items);
+            let Grouped { keys, items, has_nested_state, .. } = grouped;
             let planned = match sink {
-                Some(sink) => self.finish(&names, relation, result, query, sink)?,
-                None => self.finish_for_client(&names, relation, result, query)?,
+                Some(sink) => self.finish(&names, relation, keys, items, query, sink)?,
+                None => self.finish_for_client(&names, relation, keys, items, query)?,
             };
-            return Ok(Planned { has_nested_state: grouped.has_nested_state, shown, ..planned });
+            return Ok(Planned { has_nested_state, shown, ..planned });
         }
         self.check_ungrouped(&names, query, &items)?;
         let (relation, items) = self.rows(&names, relation, items)?;
         let Some(sink) = sink else {
             return Ok(Planned {
                 shown,
-                ..self.finish_for_client(&names, relation, (keys, items), query)?
+                ..self.finish_for_client(&names, relation, keys, items, query)?
             });
         };
         let (relation, keys, items) =
             match (&query.partition_by, self.selected_keys(&names, &relation, &items)) {
-                (Some(_), _) => self.partition(&names, relation, (groups, items))?,
-                (None, Some(selected)) => self.partition(&names, relation, (selected, items))?,
+                (Some(_), _) => self.partition(&names, relation, groups, items)?,
+                (None, Some(selected)) => self.partition(&names, relation, selected, items)?,
                 (None, None) => (relation, keys, items),
             };
-        let mut planned = self.finish(&names, relation, (keys, items), query, sink)?;
+        let mut planned = self.finish(&names, relation, keys, items, query, sink)?;
         let has_key = planned.columns.iter().any(|column| column.role == ColumnRole::Key);
         if query.partition_by.is_some() && !has_key && version > PlanVersion::V1 {
             // A stream that is replaced keeps its format.
@@ -460,7 +461,8 @@ impl Planner<'_> {
         &self,
         names: &Names,
         relation: Relation,
-        (keys, items): (Vec<Expr>, Vec<Item>),
+        keys: Vec<Expr>,
+        items: Vec<Item>,
     ) -> Result<(Relation, Keys, Vec<Item>)> {
         if relation.kind == SourceKind::Table {
             refuse!("PARTITION BY is not supported for tables. Please use GROUP BY.");
@@ -497,7 +499,8 @@ impl Planner<'_> {
         &self,
         names: &Names,
         rows: Relation,
-        (keys, items): (Keys, Vec<Item>),
+        keys: Keys,
+        items: Vec<Item>,
         query: &Query,
         sink: &str,
     ) -> Result<Planned> {
@@ -548,7 +551,8 @@ impl Planner<'_> {
         &self,
         names: &Names,
         rows: Relation,
-        (keys, items): (Keys, Vec<Item>),
+        keys: Keys,
+        items: Vec<Item>,
         query: &Query,
     ) -> Result<Planned> {
         let mut columns = Vec::new();

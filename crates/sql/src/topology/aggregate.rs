@@ -70,13 +70,14 @@ impl Groups {
     pub fn results(&self, group: &[Datum], window: Option<Window>, states: &[Datum]) -> RowValue {
         let ends = if window.is_some() { WINDOW_COLUMNS.len() } else { 0 };
         let places = 0..group.len() + self.calls.len() + ends;
-        places.map(|place| self.result((group, window), states, place)).collect()
+        places.map(|place| self.result(group, window, states, place)).collect()
     }
 
     /// Returns one column of the output row.
     fn result(
         &self,
-        (group, window): (&[Datum], Option<Window>),
+        group: &[Datum],
+        window: Option<Window>,
         states: &[Datum],
         place: usize,
     ) -> Datum {
@@ -97,12 +98,13 @@ impl Groups {
     pub fn projected(
         &self,
         values: &[Typed],
-        (group, window): (&[Datum], Option<Window>),
+        group: &[Datum],
+        window: Option<Window>,
         states: &[Datum],
     ) -> RowValue {
         let mut results = None;
         let value = |value: &Typed| match value.as_column() {
-            Some(place) => self.result((group, window), states, place),
+            Some(place) => self.result(group, window, states, place),
             None => {
                 let results = results.get_or_insert_with(|| self.results(group, window, states));
                 value_or_null(value, results)

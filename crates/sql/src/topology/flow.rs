@@ -97,7 +97,10 @@ impl Projection {
     pub fn of(&self, key: Nullable<'_>, row: &[Datum]) -> Option<Value> {
         match &self.groups {
             None => self.of_row(row.into(), None),
-            Some(groups) => self.value(groups.projected(&self.values, key_of(key), row)),
+            Some(groups) => {
+                let (group, window) = key_of(key);
+                self.value(groups.projected(&self.values, group, window, row))
+            }
         }
     }
 
@@ -144,15 +147,17 @@ impl Steps {
     fn take(
         &self,
         context: &ProcessorContext<'_>,
-        (key, value): (Nullable<'_>, Option<Value>),
-        (timestamp, headers): (i64, &Headers),
+        key: Nullable<'_>,
+        value: Option<Value>,
+        timestamp: i64,
+        headers: &Headers,
     ) -> Result<Option<Outcome>> {
         let Some(mut value) = value else { return Ok(self.without_value(key, timestamp)) };
         let mut key_place = None;
         if let Some(to_row) = &self.to_row {
             key_place = to_row.key_only_index().filter(|_| self.projection.is_some());
             if key_place.is_none() {
-                value = to_row.fill(context, value, (key, timestamp, headers))?;
+                value = to_row.fill(context, value, key, timestamp, headers)?;
             }
             // Results have their own schema IDs but keep all other headers.
             headers.remove_all(&[KEY_HEADER, VALUE_HEADER]);
@@ -229,7 +234,7 @@ fn has_group(key: Nullable<'_>) -> bool {
 impl Processor for Steps {
     fn process(&mut self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let Record { key, value, timestamp, headers } = record;
-        match self.take(context, (key.as_ref(), value), (timestamp, &headers))? {
+        match self.take(context, key.as_ref(), value, timestamp, &headers)? {
             Some(Outcome { key, value, timestamp }) => {
                 context.forward(Record { key, value, timestamp, headers })
             }
@@ -245,7 +250,7 @@ impl FixedKeyProcessor for Steps {
         mut record: FixedKeyRecord,
     ) -> Result<()> {
         let value = record.value.take();
-        match self.take(context, (record.key(), value), (record.timestamp, &record.headers))? {
+        match self.take(context, record.key(), value, record.timestamp, &record.headers)? {
             Some(Outcome { value, timestamp, .. }) => {
                 record.value = value;
                 record.timestamp = timestamp;

@@ -48,11 +48,16 @@ impl FixedKeyProcessor for Earliest {
 
 /// Returns a joiner that concatenates both sides, with nulls for a missing side. A synthetic key is
 /// appended last.
-fn combiner((left, right): (usize, usize), is_synthetic: bool, is_swapped: bool) -> Combiner {
+fn combiner(
+    left_width: usize,
+    right_width: usize,
+    is_synthetic: bool,
+    is_swapped: bool,
+) -> Combiner {
     Arc::new(move |key, one, two| {
         let (one, two) = if is_swapped { (two, one) } else { (one, two) };
-        let mut row = Vec::with_capacity(left + right + 1);
-        for (side, width) in [(one, left), (two, right)] {
+        let mut row = Vec::with_capacity(left_width + right_width + 1);
+        for (side, width) in [(one, left_width), (two, right_width)] {
             match RowValue::of(side) {
                 Some(columns) => row.extend_from_slice(columns),
                 None => row.extend(std::iter::repeat_n(Datum::Null, width)),
@@ -72,7 +77,8 @@ pub(super) fn mismatch() -> ottla_streams_core::Error {
 
 /// Builds a stream-table join.
 fn with_table(
-    (stream, table): (&Stream, &Table),
+    stream: &Stream,
+    table: &Table,
     kind: JoinType,
     joiner: Combiner,
     key: SerdeRef,
@@ -101,17 +107,17 @@ fn windows(within: Within, is_swapped: bool) -> Result<JoinWindows> {
 impl Builder<'_> {
     pub(super) fn join(
         &self,
-        (left, right): (&Relation, &Relation),
+        left: &Relation,
+        right: &Relation,
         used: &Used,
         kind: JoinType,
         within: Option<Within>,
         is_synthetic: bool,
         by: &Partitioning,
     ) -> Result<Rows> {
-        let widths = (left.columns.len(), right.columns.len());
         // A right join is a left join with the sides swapped.
         let is_swapped = kind == JoinType::Right;
-        let joiner = combiner(widths, is_synthetic, is_swapped);
+        let joiner = combiner(left.columns.len(), right.columns.len(), is_synthetic, is_swapped);
         let (left_used, right_used) = used.split(left.columns.len());
         let table_use =
             if left.kind == SourceKind::Table { TableUse::Join } else { TableUse::Rows };
@@ -138,7 +144,7 @@ impl Builder<'_> {
             }
             (Side::Stream(stream), Side::Table(table)) => {
                 let key = self.partitioning_serde(by, left.window)?;
-                with_table((&stream, &table), kind, joiner, key).map(Rows::Stream)
+                with_table(&stream, &table, kind, joiner, key).map(Rows::Stream)
             }
             (Side::Table(one), Side::Table(two)) => {
                 let (one, two) = if is_swapped { (two, one) } else { (one, two) };
@@ -156,7 +162,8 @@ impl Builder<'_> {
     /// row.
     pub(super) fn joined_results(
         &self,
-        (left, right): (&Relation, &Relation),
+        left: &Relation,
+        right: &Relation,
         used: &Used,
         kind: JoinType,
         by: &Partitioning,
@@ -173,7 +180,7 @@ impl Builder<'_> {
             let [one, two] = [one, two].map(|side| RowValue::of(side).unwrap_or_default());
             Ok(projection.of_row(RowRef::joined(one, width, two), None))
         });
-        with_table((&stream, &table), kind, joiner, self.partitioning_serde(by, left.window)?)
+        with_table(&stream, &table, kind, joiner, self.partitioning_serde(by, left.window)?)
     }
 
     /// Builds one side of a join, including all pending steps.
@@ -221,14 +228,15 @@ impl Builder<'_> {
 
     pub(super) fn foreign_join(
         &self,
-        (left, right): (&Relation, &Relation),
+        left: &Relation,
+        right: &Relation,
         used: &Used,
         key: &Typed,
         is_left: bool,
         subscriptions: &Partitioning,
         name: Option<&str>,
     ) -> Result<Table> {
-        let joiner = combiner((left.columns.len(), right.columns.len()), false, false);
+        let joiner = combiner(left.columns.len(), right.columns.len(), false, false);
         let key_reads: Vec<_> = Used::by([key]).places().collect();
         let key = self.reported(key, &left.columns);
         let foreign = Arc::new(move |_: Nullable<'_>, value: Nullable<'_>| {

@@ -92,7 +92,7 @@ impl Builder<'_> {
             Step::Join { left, right, kind, is_synthetic: false, by, .. }
                 if (left.kind, right.kind) == (SourceKind::Stream, SourceKind::Table) =>
             {
-                return self.joined_results((left, right), &used, *kind, by, projection);
+                return self.joined_results(left, right, &used, *kind, by, projection);
             }
             _ => match self.rows(rows, &used)? {
                 Rows::Stream(flow) => flow,

@@ -219,7 +219,9 @@ impl ToRow {
         &self,
         context: &ProcessorContext<'_>,
         mut value: Value,
-        (key, timestamp, headers): (Nullable<'_>, i64, &Headers),
+        key: Nullable<'_>,
+        timestamp: i64,
+        headers: &Headers,
     ) -> Result<Value> {
         if !self.added.is_empty() {
             if value.get_mut::<RowValue>().is_none() {
@@ -228,7 +230,7 @@ impl ToRow {
             if let Some(row) = value.get_mut::<RowValue>().map(RowValue::list) {
                 row.reserve(self.values + self.added.len() - row.len());
                 row.resize(self.values, Datum::Null);
-                self.extend(row, context, (key, timestamp, headers));
+                self.extend(row, context, key, timestamp, headers);
             }
         }
         Ok(value)
@@ -255,7 +257,9 @@ impl ToRow {
         &self,
         row: &mut Row,
         context: &ProcessorContext<'_>,
-        (key, timestamp, headers): (Nullable<'_>, i64, &Headers),
+        key: Nullable<'_>,
+        timestamp: i64,
+        headers: &Headers,
     ) {
         let has = |wanted: &dyn Fn(&Added) -> bool| self.added.iter().any(wanted);
         let headers = if has(&|added| matches!(added, Added::Header(_))) {

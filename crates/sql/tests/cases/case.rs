@@ -65,7 +65,7 @@ fn text(value: &Json) -> String {
 /// Reads all cases in a directory, in file order.
 pub fn read_all(folder: &Path) -> Vec<Case> {
     let mut files: Vec<_> = std::fs::read_dir(folder)
-        .expect("a folder with cases")
+        .expect("the case directory")
         .flatten()
         .map(|entry| entry.path())
         .collect();

@@ -136,7 +136,8 @@ fn same_typed(found: &Datum, expected: &Json) -> bool {
 fn check(
     engine: &Engine,
     part: &Part<'_>,
-    (bytes, expected): (Option<&Bytes>, &Json),
+    bytes: Option<&Bytes>,
+    expected: &Json,
     is_exact: bool,
 ) -> Result<(), String> {
     let found = read(engine, part, bytes)?;
@@ -153,13 +154,15 @@ fn check(
 pub fn check_record(
     engine: &Engine,
     topic: &str,
-    (found, expected): (&Record, &Json),
-    (is_exact, has_inputs): (bool, bool),
+    found: &Record,
+    expected: &Json,
+    is_exact: bool,
+    has_inputs: bool,
 ) -> Result<(), String> {
     let source = source_of(engine, topic).ok_or("there is no source for the topic")?;
     let null = Json::Null;
-    let value = (found.value.as_ref(), expected.get("value").unwrap_or(&null));
-    check(engine, &Part::value(source), value, is_exact)
+    let expected_value = expected.get("value").unwrap_or(&null);
+    check(engine, &Part::value(source), found.value.as_ref(), expected_value, is_exact)
         .map_err(|problem| format!("value {problem}"))?;
     let mut key = found.key.clone();
     if let (Some(window), Some(bytes)) = (source.format.window, &found.key) {
@@ -188,7 +191,7 @@ pub fn check_record(
     }
     let part = Part::key(source);
     let wanted = expected.get("key").unwrap_or(&null);
-    check(engine, &part, (key.as_ref(), wanted), is_exact)
+    check(engine, &part, key.as_ref(), wanted, is_exact)
         .map_err(|problem| format!("key {problem}"))?;
     if let Some(time) = expected.get("timestamp").and_then(Json::as_i64)
         && time != found.timestamp

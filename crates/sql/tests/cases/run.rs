@@ -54,7 +54,7 @@ fn register(schemas: &MemorySchemas, topic: &Json, part: &str) -> Result<(), Str
         let schema =
             reference.get("schema").map(|schema| schema_text(schema, kind)).unwrap_or_default();
         let name = word(reference, "name").to_owned();
-        schemas.add(&name, (kind, &schema), dependencies.clone(), None)?;
+        schemas.add(&name, kind, &schema, dependencies.clone(), None)?;
         dependencies.push(Dependency { name, schema });
     }
     let kind = schema_type(word(topic, &format!("{part}Format")));
@@ -63,7 +63,7 @@ fn register(schemas: &MemorySchemas, topic: &Json, part: &str) -> Result<(), Str
         .and_then(Json::as_i64)
         .and_then(|id| u32::try_from(id).ok());
     let subject = format!("{}-{part}", word(topic, "name"));
-    schemas.add(&subject, (kind, &schema_text(schema, kind)), dependencies, id).map(|_| ())
+    schemas.add(&subject, kind, &schema_text(schema, kind), dependencies, id).map(|_| ())
 }
 
 /// Creates an engine with a case's topics and schemas.
@@ -282,7 +282,7 @@ fn check_outputs(
     for (topic, expected) in expected {
         let found = topics.get(topic).unwrap_or(&nothing);
         for (number, (found, expected)) in found.iter().zip(&expected).enumerate() {
-            check_record(engine, topic, (found, expected), (is_exact, has_inputs))
+            check_record(engine, topic, found, expected, is_exact, has_inputs)
                 .map_err(|problem| format!("record {} of {topic}: {problem}", number + 1))?;
         }
         if found.len() != expected.len() {

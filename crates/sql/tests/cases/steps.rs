@@ -29,12 +29,12 @@ fn compiled(pattern: &str) -> Regex {
 }
 
 fn has(pattern: &str, text: &str) -> bool {
-    compiled(pattern).is_match(text).expect("an answer")
+    compiled(pattern).is_match(text).expect("a response")
 }
 
 fn found(pattern: &str, text: &str) -> Vec<String> {
     let pattern = compiled(pattern);
-    let captures = pattern.captures_iter(text).map(|captures| captures.expect("an answer"));
+    let captures = pattern.captures_iter(text).map(|captures| captures.expect("a response"));
     captures.filter_map(|captures| Some(captures.get(1)?.as_str().to_owned())).collect()
 }
 

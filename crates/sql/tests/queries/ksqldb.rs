@@ -82,7 +82,7 @@ fn messages_of_imported_protobuf_schemas_are_read() {
     let dependencies =
         vec![Dependency { name: "name.proto".to_owned(), schema: imported.to_owned() }];
     schemas
-        .add("users-value", (SchemaType::Protobuf, schema), dependencies, Some(1))
+        .add("users-value", SchemaType::Protobuf, schema, dependencies, Some(1))
         .expect("a schema");
     let mut engine = engine();
     engine.schemas = schemas;

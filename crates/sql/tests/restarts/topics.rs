@@ -11,7 +11,7 @@ use super::*;
 
 fn create(cluster: &Cluster, topic: NewTopic) {
     let created = cluster.runtime.block_on(async {
-        cluster.admin.create_topics(&[topic], Default::default()).await.expect("an answer")
+        cluster.admin.create_topics(&[topic], Default::default()).await.expect("a response")
     });
     assert!(created.iter().all(|(_, created)| created.is_ok()), "{created:?}");
 }
@@ -19,7 +19,7 @@ fn create(cluster: &Cluster, topic: NewTopic) {
 fn delete(cluster: &Cluster, topic: &str) {
     let topics = [TopicRef::Name(topic.to_owned())];
     let deleted =
-        cluster.runtime.block_on(cluster.admin.delete_topics(&topics)).expect("an answer");
+        cluster.runtime.block_on(cluster.admin.delete_topics(&topics)).expect("a response");
     assert!(deleted.iter().all(|(_, deleted)| deleted.is_ok()), "{deleted:?}");
 }
 
@@ -33,7 +33,7 @@ fn write(cluster: &Cluster, topic: &str, partition: i32, rows: usize) {
         for _ in 0..rows {
             let record = ProducerRecord::new(topic, r#"{"V":1}"#).with_key(vec![0, 0, 0, 1]);
             let sent = producer.send(record.with_partition(partition)).await;
-            sent.expect("taken").await.expect("written");
+            sent.expect("accepted").await.expect("written");
         }
     });
 }
@@ -87,7 +87,7 @@ fn recreated_topics_and_new_partitions_are_read_in_full() {
 
     let grown = NewPartitions { topic: "grown".to_owned(), total: 3, assignments: None };
     let grown = cluster.runtime.block_on(cluster.admin.create_partitions(&[grown], false));
-    assert!(grown.expect("an answer").iter().all(|(_, grown)| grown.is_ok()));
+    assert!(grown.expect("a response").iter().all(|(_, grown)| grown.is_ok()));
     write(&cluster, "grown", 2, 4);
     wait_until(
         || {
@@ -137,7 +137,7 @@ fn paused_queries_stay_paused_and_queryable_after_a_restart() {
 /// files.
 fn break_files(folder: &Path) -> usize {
     let mut broken = 0;
-    for entry in std::fs::read_dir(folder).expect("a folder").flatten() {
+    for entry in std::fs::read_dir(folder).expect("a temporary directory").flatten() {
         let path = entry.path();
         if path.is_dir() {
             broken += break_files(&path);
@@ -163,7 +163,7 @@ fn existing_command_topic_gets_unlimited_retention() {
     let resource = ConfigResource { kind: ConfigResourceKind::Topic, name };
     let options = DescribeConfigsOptions::default();
     let described = cluster.admin.describe_configs(std::slice::from_ref(&resource), &options);
-    let described = cluster.runtime.block_on(described).expect("an answer").remove(0).1;
+    let described = cluster.runtime.block_on(described).expect("a response").remove(0).1;
     let entries = described.expect("a topic");
     let value = |key: &str| entries.iter().find(|entry| entry.name == key)?.value.clone();
     assert_eq!(value("retention.ms").as_deref(), Some("-1"));

@@ -87,7 +87,7 @@ pub fn assign(
     clients: &[ClientState],
     config: &AssignmentConfig,
 ) -> Assignment {
-    assign_with(tasks, clients, config, None).expect("Kafka's own assignors do not fail")
+    assign_with(tasks, clients, config, None).expect("the built-in assignors are infallible")
 }
 
 /// Like `assign`, with an optional custom assignor. Fails if that assignor fails or returns an
@@ -109,7 +109,7 @@ pub fn assign_with(
     let mut assigned: Vec<Client> = states.iter().map(|state| Client::new(state, tasks)).collect();
     let has_lags = stateful.iter().all(|task| tasks.tasks[task].end_offset_sum.is_some());
     let is_probing = if let Some(assignor) = assignor {
-        custom::assign(assignor, tasks, (&states, &mut assigned))?;
+        custom::assign(assignor, tasks, &states, &mut assigned)?;
         false
     } else if has_lags && !config.is_sticky {
         let processes: Vec<ProcessId> = states.iter().map(|state| state.process_id).collect();

@@ -59,7 +59,8 @@ pub struct ProcessAssignment {
 pub(super) fn assign(
     assignor: &dyn TaskAssignor,
     tasks: &GroupedTasks,
-    (states, clients): (&[&ClientState], &mut [Client]),
+    states: &[&ClientState],
+    clients: &mut [Client],
 ) -> Result<()> {
     let process = |(state, client): (&&ClientState, &Client)| {
         let process = ProcessState {

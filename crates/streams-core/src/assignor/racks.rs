@@ -74,7 +74,7 @@ impl<'a> Racks<'a> {
     }
 
     /// Returns the cross-rack traffic cost of running a task on a client.
-    fn cost(&self, task: TaskId, role: Role, (client, traffic): (usize, i64)) -> i64 {
+    fn cost(&self, task: TaskId, role: Role, client: usize, traffic: i64) -> i64 {
         let task = &self.tasks.tasks[&task];
         let is_remote = |partition: &&Partition| {
             !self.config.racks.of_partitions[*partition].contains(self.clients[client])
@@ -111,7 +111,7 @@ impl<'a> Racks<'a> {
             group_capacity: &|client, size| (capacities[client] * size + all - 1) / all,
             cost: &|task, client| {
                 let moves = !clients[client].active.contains(&tasks[task]);
-                let cost = self.cost(tasks[task], Role::Active, (client, traffic));
+                let cost = self.cost(tasks[task], Role::Active, client, traffic);
                 cost + i64::from(moves) * move_cost
             },
         };
@@ -164,7 +164,7 @@ impl<'a> Racks<'a> {
                 let task = tasks[task];
                 let client = pair[side];
                 let moves = !clients[client].standby.contains(&task);
-                let cost = self.cost(task, Role::Standby, (client, traffic));
+                let cost = self.cost(task, Role::Standby, client, traffic);
                 cost + i64::from(moves) * move_cost
             },
         };

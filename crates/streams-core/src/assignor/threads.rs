@@ -51,7 +51,7 @@ impl Threads {
 
     fn least_loaded(&self) -> usize {
         let threads = 0..self.tasks.len();
-        threads.min_by_key(|thread| self.load(*thread)).expect("a process has a thread")
+        threads.min_by_key(|thread| self.load(*thread)).expect("every process has a thread")
     }
 
     fn give(&mut self, role: Role, thread: usize, task: TaskId) {

@@ -52,8 +52,7 @@ impl StreamsBuilder {
         };
         let node = plan.add(&[ROOT], GraphNode::new(&name, Step::Source(source)));
         let sources = HashSet::from([name.clone()]);
-        let serdes = (consumed.key_serde, consumed.value_serde);
-        Ok(Stream::new(&self.plan, name, serdes, sources, node))
+        Ok(Stream::new(&self.plan, name, consumed.key_serde, consumed.value_serde, sources, node))
     }
 
     /// Creates a table that holds the latest value of each key in a topic.

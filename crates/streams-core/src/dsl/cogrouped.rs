@@ -177,7 +177,7 @@ impl WindowedCogroupedStream {
         let emit = EmitStrategy::OnWindowUpdate;
         let supplier = |adder: Combiner, sends_old: &Switch| {
             let fold = Fold::Aggregate { initializer: initializer.clone(), adder };
-            self.windows.supplier((fold, merger.clone()), &stored.name, emit, sends_old)
+            self.windows.supplier(fold, merger.clone(), &stored.name, emit, sends_old)
         };
         let cogroup = Cogroup {
             name,

@@ -109,7 +109,7 @@ impl Join<'_> {
         let mut sources = left.sources.clone();
         sources.insert(responses.source.clone());
         let response = self.channel(plan, &answers, responses, &left.sources);
-        let resolver = self.resolve(plan, response, sender.into(), (foreign_key, joiner))?;
+        let resolver = self.resolve(plan, response, sender.into(), foreign_key, joiner)?;
         self.result(plan, resolver, materialized, sources)
     }
 
@@ -205,7 +205,8 @@ impl Join<'_> {
         plan: &mut Plan,
         response: NodeId,
         sender: Arc<str>,
-        (foreign_key, joiner): (Mapper, Combiner),
+        foreign_key: Mapper,
+        joiner: Combiner,
     ) -> Result<NodeId> {
         let getter = self.left.origin.getter();
         let stores = getter.store_names();

@@ -46,7 +46,7 @@ impl GroupedStream {
     /// Counts the records of each key.
     pub fn count(&self, materialized: Option<Materialized>, name: Option<&str>) -> Result<Table> {
         self.stream.plan.get().skip_store_name(materialized.as_ref(), "KSTREAM-AGGREGATE-");
-        self.aggregate_by(Fold::Count, materialized, (name, "KSTREAM-AGGREGATE-"))
+        self.aggregate_by(Fold::Count, materialized, name, "KSTREAM-AGGREGATE-")
     }
 
     /// Reduces the values of each key to one value of the same type. The reducer receives the
@@ -57,7 +57,7 @@ impl GroupedStream {
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Table> {
-        self.aggregate_by(Fold::Reduce(reducer), materialized, (name, "KSTREAM-REDUCE-"))
+        self.aggregate_by(Fold::Reduce(reducer), materialized, name, "KSTREAM-REDUCE-")
     }
 
     /// Aggregates the values of each key. The adder receives the new value and the current
@@ -70,14 +70,15 @@ impl GroupedStream {
         name: Option<&str>,
     ) -> Result<Table> {
         let fold = Fold::Aggregate { initializer, adder };
-        self.aggregate_by(fold, materialized, (name, "KSTREAM-AGGREGATE-"))
+        self.aggregate_by(fold, materialized, name, "KSTREAM-AGGREGATE-")
     }
 
     fn aggregate_by(
         &self,
         fold: Fold,
         materialized: Option<Materialized>,
-        (name, prefix): (Option<&str>, &str),
+        name: Option<&str>,
+        prefix: &str,
     ) -> Result<Table> {
         let mut plan = self.stream.plan.get();
         let stored = self.stored(&mut plan, &fold, materialized, prefix)?;
@@ -166,8 +167,12 @@ impl GroupedStream {
             return (self.stream.node, None);
         }
         let name = self.options.name.as_deref();
-        let serdes = (self.options.key_serde.clone(), self.options.value_serde.clone());
-        let step = repartition(plan, serdes, name.unwrap_or(store));
+        let step = repartition(
+            plan,
+            self.options.key_serde.clone(),
+            self.options.value_serde.clone(),
+            name.unwrap_or(store),
+        );
         let source = step.source.clone();
         let node = match shared {
             Some(node) => node,

@@ -25,7 +25,7 @@ pub struct GroupedTable {
 impl GroupedTable {
     /// Counts the rows in each group.
     pub fn count(&self, materialized: Option<Materialized>, name: Option<&str>) -> Result<Table> {
-        self.aggregate_by(Refold::Count, materialized, (name, "KTABLE-AGGREGATE-"))
+        self.aggregate_by(Refold::Count, materialized, name, "KTABLE-AGGREGATE-")
     }
 
     /// Reduces each group to one value of the same type. The subtractor removes a row's old value.
@@ -37,7 +37,7 @@ impl GroupedTable {
         name: Option<&str>,
     ) -> Result<Table> {
         let refold = Refold::Reduce { adder, subtractor };
-        self.aggregate_by(refold, materialized, (name, "KTABLE-REDUCE-"))
+        self.aggregate_by(refold, materialized, name, "KTABLE-REDUCE-")
     }
 
     /// Aggregates each group. The subtractor removes a row's old value.
@@ -49,14 +49,15 @@ impl GroupedTable {
         name: Option<&str>,
     ) -> Result<Table> {
         let refold = Refold::Aggregate { initializer, adder, subtractor };
-        self.aggregate_by(refold, materialized, (name, "KTABLE-AGGREGATE-"))
+        self.aggregate_by(refold, materialized, name, "KTABLE-AGGREGATE-")
     }
 
     fn aggregate_by(
         &self,
         refold: Refold,
         materialized: Option<Materialized>,
-        (name, prefix): (Option<&str>, &str),
+        name: Option<&str>,
+        prefix: &str,
     ) -> Result<Table> {
         let mut plan = self.plan.get();
         let mut stored = plan.materialize(materialized.unwrap_or_default(), "KTABLE-AGGREGATE-")?;

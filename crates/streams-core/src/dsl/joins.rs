@@ -17,7 +17,7 @@ use crate::task::StoreRef;
 impl Stream {
     /// Inner-joins each record with the table row that has the same key.
     pub fn join_table(&self, table: &Table, joiner: Combiner, options: Joined) -> Result<Self> {
-        self.join_table_by((table, false), joiner, options)
+        self.join_table_by(table, false, joiner, options)
     }
 
     /// Joins each record with the table row that has the same key, or with null if there is no such
@@ -28,12 +28,13 @@ impl Stream {
         joiner: Combiner,
         options: Joined,
     ) -> Result<Self> {
-        self.join_table_by((table, true), joiner, options)
+        self.join_table_by(table, true, joiner, options)
     }
 
     fn join_table_by(
         &self,
-        (table, is_left): (&Table, bool),
+        table: &Table,
+        is_left: bool,
         joiner: Combiner,
         options: Joined,
     ) -> Result<Self> {
@@ -83,7 +84,7 @@ impl Stream {
         let node = plan.add(&[stream.node], node);
         drop(plan);
         let key = options.key_serde.or_else(|| stream.key.clone());
-        Ok(Self::new(&self.plan, name, (key, None), sources, node))
+        Ok(Self::new(&self.plan, name, key, None, sources, node))
     }
 
     /// Inner-joins each record with the global table row whose key `selector` returns.
@@ -94,7 +95,7 @@ impl Stream {
         joiner: Combiner,
         name: Option<&str>,
     ) -> Result<Self> {
-        self.join_global_by((table, false), selector, joiner, name)
+        self.join_global_by(table, false, selector, joiner, name)
     }
 
     /// Like `join_global_table`, but joins records that have no match with null.
@@ -105,12 +106,13 @@ impl Stream {
         joiner: Combiner,
         name: Option<&str>,
     ) -> Result<Self> {
-        self.join_global_by((table, true), selector, joiner, name)
+        self.join_global_by(table, true, selector, joiner, name)
     }
 
     fn join_global_by(
         &self,
-        (table, is_left): (&GlobalTable, bool),
+        table: &GlobalTable,
+        is_left: bool,
         selector: Mapper,
         joiner: Combiner,
         name: Option<&str>,
@@ -144,7 +146,7 @@ impl Stream {
         let mut plan = self.plan.get();
         let key = key.or_else(|| self.key.clone());
         let value = value.or_else(|| self.value.clone());
-        let step = repartition(&mut plan, (key.clone(), value.clone()), name);
+        let step = repartition(&mut plan, key.clone(), value.clone(), name);
         let source = step.source.clone();
         let node = match self.repartitioned.get().filter(|_| self.name == name) {
             Some(node) => node,
@@ -153,6 +155,6 @@ impl Stream {
         self.repartitioned.set(Some(node));
         drop(plan);
         let sources = HashSet::from([source.clone()]);
-        Self::new(&self.plan, source, (key, value), sources, node)
+        Self::new(&self.plan, source, key, value, sources, node)
     }
 }

@@ -10,7 +10,8 @@ const SUFFIX: &str = "-repartition";
 /// indexes.
 pub(crate) fn repartition(
     plan: &mut Plan,
-    (key, value): (Option<SerdeRef>, Option<SerdeRef>),
+    key: Option<SerdeRef>,
+    value: Option<SerdeRef>,
     prefix: &str,
 ) -> Repartition {
     let topic =

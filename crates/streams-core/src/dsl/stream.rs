@@ -45,7 +45,8 @@ impl Stream {
     pub(super) fn new(
         plan: &PlanRef,
         name: String,
-        (key, value): (Option<SerdeRef>, Option<SerdeRef>),
+        key: Option<SerdeRef>,
+        value: Option<SerdeRef>,
         sources: HashSet<String>,
         node: NodeId,
     ) -> Self {
@@ -84,7 +85,8 @@ impl Stream {
     /// Adds a stateless step.
     fn step(
         &self,
-        (name, prefix): (Option<&str>, &str),
+        name: Option<&str>,
+        prefix: &str,
         supplier: OperatorSupplier,
         change: impl FnOnce(&mut GraphNode),
     ) -> Result<Self> {
@@ -103,7 +105,7 @@ impl Stream {
     }
 
     /// Fills in the serdes that the stream does not have yet.
-    pub(crate) fn or_serdes(mut self, (key, value): (SerdeRef, SerdeRef)) -> Self {
+    pub(crate) fn or_serdes(mut self, key: SerdeRef, value: SerdeRef) -> Self {
         self.key.get_or_insert(key);
         self.value.get_or_insert(value);
         self
@@ -123,19 +125,19 @@ impl Stream {
     /// Keeps the records that match `test`.
     pub fn filter(&self, test: Predicate, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || Filter { test: test.clone(), wanted: true });
-        self.step((name, "KSTREAM-FILTER-"), supplier, |_| {})
+        self.step(name, "KSTREAM-FILTER-", supplier, |_| {})
     }
 
     /// Drops the records that match `test`.
     pub fn filter_not(&self, test: Predicate, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || Filter { test: test.clone(), wanted: false });
-        self.step((name, "KSTREAM-FILTER-"), supplier, |_| {})
+        self.step(name, "KSTREAM-FILTER-", supplier, |_| {})
     }
 
     /// Maps each record to a new key and value.
     pub fn map(&self, mapper: PairMapper, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || Map(mapper.clone()));
-        let stream = self.step((name, "KSTREAM-MAP-"), supplier, |node| node.changes_key = true)?;
+        let stream = self.step(name, "KSTREAM-MAP-", supplier, |node| node.changes_key = true)?;
         Ok(stream.rekeyed().without_value_serde())
     }
 
@@ -143,7 +145,7 @@ impl Stream {
     pub fn map_values(&self, mapper: Mapper, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || MapValues(mapper.clone()));
         let changes = |node: &mut GraphNode| node.changes_value = true;
-        Ok(self.step((name, "KSTREAM-MAPVALUES-"), supplier, changes)?.without_value_serde())
+        Ok(self.step(name, "KSTREAM-MAPVALUES-", supplier, changes)?.without_value_serde())
     }
 
     /// Maps each record to a new key.
@@ -152,14 +154,14 @@ impl Stream {
             Arc::new(move |key, value| Ok((mapper(key, value)?, value.cloned())));
         let supplier = supply(move || Map(mapper.clone()));
         let changes = |node: &mut GraphNode| node.changes_key = true;
-        Ok(self.step((name, "KSTREAM-KEY-SELECT-"), supplier, changes)?.rekeyed())
+        Ok(self.step(name, "KSTREAM-KEY-SELECT-", supplier, changes)?.rekeyed())
     }
 
     /// Maps each record to zero or more records.
     pub fn flat_map(&self, mapper: FlatMapper, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || FlatMap(mapper.clone()));
         let changes = |node: &mut GraphNode| node.changes_key = true;
-        let stream = self.step((name, "KSTREAM-FLATMAP-"), supplier, changes)?;
+        let stream = self.step(name, "KSTREAM-FLATMAP-", supplier, changes)?;
         Ok(stream.rekeyed().without_value_serde())
     }
 
@@ -167,25 +169,25 @@ impl Stream {
     pub fn flat_map_values(&self, mapper: FlatValueMapper, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || FlatMapValues(mapper.clone()));
         let changes = |node: &mut GraphNode| node.changes_value = true;
-        Ok(self.step((name, "KSTREAM-FLATMAPVALUES-"), supplier, changes)?.without_value_serde())
+        Ok(self.step(name, "KSTREAM-FLATMAPVALUES-", supplier, changes)?.without_value_serde())
     }
 
     /// Calls `action` on each record and forwards the record unchanged.
     pub fn peek(&self, action: Action, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || ForEach { action: action.clone(), passes_on: true });
-        self.step((name, "KSTREAM-PEEK-"), supplier, |_| {})
+        self.step(name, "KSTREAM-PEEK-", supplier, |_| {})
     }
 
     /// Calls `action` on each record. This is a terminal operation.
     pub fn for_each(&self, action: Action, name: Option<&str>) -> Result<()> {
         let supplier = supply(move || ForEach { action: action.clone(), passes_on: false });
-        self.step((name, "KSTREAM-FOREACH-"), supplier, |_| {}).map(|_| ())
+        self.step(name, "KSTREAM-FOREACH-", supplier, |_| {}).map(|_| ())
     }
 
     /// Calls `action` to print each record. This is a terminal operation.
     pub fn print(&self, action: Action, name: Option<&str>) -> Result<()> {
         let supplier = supply(move || ForEach { action: action.clone(), passes_on: false });
-        self.step((name, "KSTREAM-PRINTER-"), supplier, |_| {}).map(|_| ())
+        self.step(name, "KSTREAM-PRINTER-", supplier, |_| {}).map(|_| ())
     }
 
     /// Merges this stream with `other`.
@@ -216,8 +218,7 @@ impl Stream {
             None => plan.new_name("KSTREAM-REPARTITION-"),
         };
         let value = options.value_serde.or_else(|| self.value.clone());
-        let serdes = (options.key_serde.clone(), value.clone());
-        let mut step = repartition(&mut plan, serdes, &name);
+        let mut step = repartition(&mut plan, options.key_serde.clone(), value.clone(), &name);
         step.is_optional = false;
         step.partitions = options.number_of_partitions;
         step.partitioner = self.partitioner.clone();
@@ -225,7 +226,7 @@ impl Stream {
         let node = plan.add(&[self.node], GraphNode::new(&source, Step::Repartition(step)));
         drop(plan);
         let key = options.key_serde.or_else(|| self.key.clone());
-        Ok(Self::new(&self.plan, source.clone(), (key, value), HashSet::from([source]), node))
+        Ok(Self::new(&self.plan, source.clone(), key, value, HashSet::from([source]), node))
     }
 
     /// Writes the records to a topic.
@@ -258,7 +259,7 @@ impl Stream {
         let key = stored.options.key_serde.clone().or_else(|| self.key.clone());
         let value = stored.options.value_serde.clone().or_else(|| self.value.clone());
         let (parent, sources) = if self.is_rekeyed {
-            let step = repartition(&mut plan, (key.clone(), value.clone()), &name);
+            let step = repartition(&mut plan, key.clone(), value.clone(), &name);
             let source = step.source.clone();
             let node = GraphNode::new(&source, Step::Repartition(step));
             (plan.add(&[self.node], node), HashSet::from([source]))
@@ -304,7 +305,7 @@ impl Stream {
         stores: &[&str],
         name: Option<&str>,
     ) -> Result<Self> {
-        let stream = self.processor((name, "KSTREAM-PROCESSOR-"), operator_of(supplier), stores)?;
+        let stream = self.processor(name, "KSTREAM-PROCESSOR-", operator_of(supplier), stores)?;
         Ok(stream.rekeyed().without_value_serde())
     }
 
@@ -316,7 +317,7 @@ impl Stream {
         name: Option<&str>,
     ) -> Result<Self> {
         let supplier = supply(move || UserFixedKeyProcessor(Mutex::new(supplier())));
-        let stream = self.processor((name, "KSTREAM-PROCESSVALUES-"), supplier, stores)?;
+        let stream = self.processor(name, "KSTREAM-PROCESSVALUES-", supplier, stores)?;
         Ok(stream.without_value_serde())
     }
 
@@ -329,7 +330,8 @@ impl Stream {
     /// Adds a processor. Unlike other steps, a named processor does not consume a name index.
     fn processor(
         &self,
-        (name, prefix): (Option<&str>, &str),
+        name: Option<&str>,
+        prefix: &str,
         supplier: OperatorSupplier,
         stores: &[&str],
     ) -> Result<Self> {

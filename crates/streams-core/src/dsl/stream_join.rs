@@ -26,7 +26,7 @@ impl Stream {
         windows: JoinWindows,
         options: StreamJoined,
     ) -> Result<Self> {
-        self.join_by(JoinKind::Inner, (other, joiner), windows, options)
+        self.join_by(JoinKind::Inner, other, joiner, windows, options)
     }
 
     /// Like `join`, but also emits unmatched records of this stream, joined with null.
@@ -37,7 +37,7 @@ impl Stream {
         windows: JoinWindows,
         options: StreamJoined,
     ) -> Result<Self> {
-        self.join_by(JoinKind::Left, (other, joiner), windows, options)
+        self.join_by(JoinKind::Left, other, joiner, windows, options)
     }
 
     /// Like `join`, but also emits unmatched records of both streams, joined with null.
@@ -48,13 +48,14 @@ impl Stream {
         windows: JoinWindows,
         options: StreamJoined,
     ) -> Result<Self> {
-        self.join_by(JoinKind::Outer, (other, joiner), windows, options)
+        self.join_by(JoinKind::Outer, other, joiner, windows, options)
     }
 
     fn join_by(
         &self,
         kind: JoinKind,
-        (other, joiner): (&Self, Combiner),
+        other: &Self,
+        joiner: Combiner,
         windows: JoinWindows,
         options: StreamJoined,
     ) -> Result<Self> {
@@ -103,7 +104,7 @@ impl Stream {
         node.accepts_null_keys = kind != JoinKind::Inner;
         let node = plan.add(&[this.node, other.node], node);
         drop(plan);
-        Ok(Self::new(&self.plan, names.merge, (key, None), sources, node))
+        Ok(Self::new(&self.plan, names.merge, key, None, sources, node))
     }
 }
 

@@ -75,7 +75,7 @@ impl Table {
     }
 
     /// Fills in the serdes that the table does not have yet.
-    pub(crate) fn or_serdes(mut self, (key, value): (SerdeRef, SerdeRef)) -> Self {
+    pub(crate) fn or_serdes(mut self, key: SerdeRef, value: SerdeRef) -> Self {
         self.key.get_or_insert(key);
         self.value.get_or_insert(value);
         self
@@ -93,7 +93,7 @@ impl Table {
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Self> {
-        self.derive(RowStep::Filter(test, true), materialized, (name, "KTABLE-FILTER-"))
+        self.derive(RowStep::Filter(test, true), materialized, name, "KTABLE-FILTER-")
     }
 
     /// Drops the rows that match `test`.
@@ -103,7 +103,7 @@ impl Table {
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Self> {
-        self.derive(RowStep::Filter(test, false), materialized, (name, "KTABLE-FILTER-"))
+        self.derive(RowStep::Filter(test, false), materialized, name, "KTABLE-FILTER-")
     }
 
     /// Maps each row to a new value.
@@ -113,7 +113,7 @@ impl Table {
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Self> {
-        self.derive(RowStep::Map(mapper), materialized, (name, "KTABLE-MAPVALUES-"))
+        self.derive(RowStep::Map(mapper), materialized, name, "KTABLE-MAPVALUES-")
     }
 
     /// Maps each row to a new value, with access to the named stores. `mapper` is also called for
@@ -127,7 +127,7 @@ impl Table {
     ) -> Result<Self> {
         let stores = stores.iter().map(|store| (*store).to_owned()).collect();
         let step = RowStep::Transform { mapper, stores };
-        self.derive(step, materialized, (name, "KTABLE-TRANSFORMVALUES-"))
+        self.derive(step, materialized, name, "KTABLE-TRANSFORMVALUES-")
     }
 
     /// Adds a step that filters or maps rows. It is materialized only if the options name a store.
@@ -135,7 +135,8 @@ impl Table {
         &self,
         step: RowStep,
         materialized: Option<Materialized>,
-        (name, prefix): (Option<&str>, &str),
+        name: Option<&str>,
+        prefix: &str,
     ) -> Result<Self> {
         let mut plan = self.plan.get();
         let is_filter = matches!(step, RowStep::Filter(..));
@@ -193,8 +194,14 @@ impl Table {
         let step = Step::Processor { supplier: supply(|| ToStream), stores: Vec::new(), own: None };
         let node = plan.add(&[self.node], GraphNode::new(&name, step));
         drop(plan);
-        let serdes = (self.key.clone(), self.value.clone());
-        Ok(Stream::new(&self.plan, name, serdes, self.sources.clone(), node))
+        Ok(Stream::new(
+            &self.plan,
+            name,
+            self.key.clone(),
+            self.value.clone(),
+            self.sources.clone(),
+            node,
+        ))
     }
 
     /// Converts the table to a stream of its updates, with a new key.
@@ -234,13 +241,13 @@ impl Table {
                 (name, store)
             }
         };
-        let wait = match suppressed.time {
+        let (wait, is_final) = match suppressed.time {
             Some(time) => (time, false),
             None => (plan.grace_above(self.node)?, true),
         };
         let buffer = store.clone();
         let limits = suppressed.buffer;
-        let supplier = supply(move || Suppress::new(&buffer, wait, limits));
+        let supplier = supply(move || Suppress::new(&buffer, wait, is_final, limits));
         let shape = StoreSupplier::new(&store, Shape::Suppress);
         let own = Some(StoreSpec::new(shape, self.key.clone(), self.value.clone()));
         let mut node = GraphNode::new(&name, Step::Processor { supplier, stores: Vec::new(), own });

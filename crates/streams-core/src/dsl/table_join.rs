@@ -19,7 +19,7 @@ impl Table {
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Self> {
-        self.join_by(JoinKind::Inner, (other, joiner), materialized, name)
+        self.join_by(JoinKind::Inner, other, joiner, materialized, name)
     }
 
     /// Joins every row of this table with the matching row of `other`, or with null.
@@ -30,7 +30,7 @@ impl Table {
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Self> {
-        self.join_by(JoinKind::Left, (other, joiner), materialized, name)
+        self.join_by(JoinKind::Left, other, joiner, materialized, name)
     }
 
     /// Joins the rows of both tables, using null for a missing side.
@@ -41,13 +41,14 @@ impl Table {
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Self> {
-        self.join_by(JoinKind::Outer, (other, joiner), materialized, name)
+        self.join_by(JoinKind::Outer, other, joiner, materialized, name)
     }
 
     fn join_by(
         &self,
         kind: JoinKind,
-        (other, joiner): (&Self, Combiner),
+        other: &Self,
+        joiner: Combiner,
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Self> {
@@ -71,7 +72,7 @@ impl Table {
         let side = |is_left_side: bool| {
             let reads = if is_left_side { other } else { self };
             let history = histories[usize::from(!is_left_side)].clone();
-            join_side((kind, is_left_side), reads, &joiner, (&sends_old, history))
+            join_side(kind, is_left_side, reads, &joiner, &sends_old, history)
         };
         let stored = stored.map(|mut stored| {
             stored.inherit(self.key.as_ref(), None);
@@ -117,10 +118,12 @@ impl Table {
 }
 
 fn join_side(
-    (kind, is_left_side): (JoinKind, bool),
+    kind: JoinKind,
+    is_left_side: bool,
     other: &Table,
     joiner: &Combiner,
-    (sends_old, has_history): (&Switch, Switch),
+    sends_old: &Switch,
+    has_history: Switch,
 ) -> OperatorSupplier {
     let getter = other.origin.getter();
     let joiner = joiner.clone();

@@ -93,7 +93,7 @@ impl WindowedStream {
             (Some(one), Some(two)) => Ok(Some(Value::new(one.cast::<i64>()? + two.cast::<i64>()?))),
             _ => Err(Error::new(ErrorKind::NullPointer, "there is no count to add to")),
         });
-        self.aggregate_by((Fold::Count, merger), materialized, (name, "KSTREAM-AGGREGATE-"))
+        self.aggregate_by(Fold::Count, merger, materialized, name, "KSTREAM-AGGREGATE-")
     }
 
     /// Reduces the values of each key and window to one value of the same type.
@@ -106,7 +106,7 @@ impl WindowedStream {
         let fold = Fold::Reduce(reducer);
         let merge = fold.clone();
         let merger: Combiner = Arc::new(move |key, one, two| merge.add(key, two, one));
-        self.aggregate_by((fold, merger), materialized, (name, "KSTREAM-REDUCE-"))
+        self.aggregate_by(fold, merger, materialized, name, "KSTREAM-REDUCE-")
     }
 
     /// Aggregates the values of each key and window. `merger` combines two sessions and is only
@@ -121,14 +121,16 @@ impl WindowedStream {
     ) -> Result<Table> {
         let merger = merger_of(&self.windows, merger)?;
         let fold = Fold::Aggregate { initializer, adder };
-        self.aggregate_by((fold, merger), materialized, (name, "KSTREAM-AGGREGATE-"))
+        self.aggregate_by(fold, merger, materialized, name, "KSTREAM-AGGREGATE-")
     }
 
     fn aggregate_by(
         &self,
-        (fold, merger): (Fold, Combiner),
+        fold: Fold,
+        merger: Combiner,
         materialized: Option<Materialized>,
-        (name, prefix): (Option<&str>, &str),
+        name: Option<&str>,
+        prefix: &str,
     ) -> Result<Table> {
         let mut plan = self.grouped.stream.plan.get();
         let stored = self.grouped.stored(&mut plan, &fold, materialized, prefix)?;
@@ -137,7 +139,7 @@ impl WindowedStream {
         let sends_old = Switch::default();
         let parts = AggregateParts {
             name,
-            supplier: self.windows.supplier((fold, merger), &stored.name, self.emit, &sends_old),
+            supplier: self.windows.supplier(fold, merger, &stored.name, self.emit, &sends_old),
             kind: self.windows.store_kind(),
             sends_old,
             spec: self.windows.store(&stored, self.emit)?,
@@ -163,7 +165,8 @@ impl AnyWindows {
     /// Returns the aggregation operator for these windows.
     pub(super) fn supplier(
         &self,
-        (fold, merger): (Fold, Combiner),
+        fold: Fold,
+        merger: Combiner,
         store: &str,
         emit: EmitStrategy,
         sends_old: &Switch,

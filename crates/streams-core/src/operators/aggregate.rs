@@ -75,6 +75,6 @@ impl Operator for Aggregate {
             None => (self.fold.initial()?, record.timestamp),
         };
         let new = self.fold.add(Some(key), Some(value), old.as_ref())?;
-        self.store.put(context, record.with_timestamp(timestamp), (new, old))
+        self.store.put(context, record.with_timestamp(timestamp), new, old)
     }
 }

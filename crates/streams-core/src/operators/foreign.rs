@@ -44,7 +44,8 @@ impl Send {
         &self,
         context: &mut ProcessorContext<'_>,
         record: &Record,
-        (foreign, instruction): (Option<Value>, Instruction),
+        foreign: Option<Value>,
+        instruction: Instruction,
         hash: Option<[i64; 2]>,
     ) -> Result<()> {
         let Some(key) = record.key.clone() else { return drop_record(context) };
@@ -110,8 +111,8 @@ impl Operator for Send {
             self.inner(context, old.flatten(), new)?
         };
         let hash = hash_of(context, &self.value, change.new.as_ref())?;
-        for subscription in subscriptions {
-            self.subscribe(context, &record, subscription, hash)?;
+        for (foreign, instruction) in subscriptions {
+            self.subscribe(context, &record, foreign, instruction, hash)?;
         }
         Ok(())
     }

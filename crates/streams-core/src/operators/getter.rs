@@ -132,7 +132,7 @@ impl Getter {
                     return Ok(None);
                 }
                 let right = sides.1.get(context, key)?;
-                join_rows(*kind, joiner, key, (left, right))
+                join_rows(*kind, joiner, key, left, right)
             }
             Self::Suppressed { buffer, parent } => {
                 let id = buffer.id(context)?;
@@ -200,7 +200,8 @@ fn join_rows(
     kind: JoinKind,
     joiner: &Combiner,
     key: &Value,
-    (left, right): (Option<Stamped>, Option<Stamped>),
+    left: Option<Stamped>,
+    right: Option<Stamped>,
 ) -> Result<Option<Stamped>> {
     if (kind == JoinKind::Inner && right.is_none()) || (left.is_none() && right.is_none()) {
         return Ok(None);

@@ -85,7 +85,7 @@ impl Operator for Reaggregate {
             aggregate = self.refold.add(Some(key), added, aggregate)?;
             timestamp = if keeps_time { timestamp } else { latest };
         }
-        self.store.put(context, record.with_timestamp(timestamp), (aggregate, old))
+        self.store.put(context, record.with_timestamp(timestamp), aggregate, old)
     }
 }
 

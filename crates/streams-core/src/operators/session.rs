@@ -30,12 +30,13 @@ impl SessionAggregate {
         &self,
         context: &mut ProcessorContext<'_>,
         session: WindowedKey,
-        change: (Option<Value>, Option<Value>),
+        new: Option<Value>,
+        old: Option<Value>,
     ) -> Result<()> {
         let timestamp = session.window.end;
         let key = Some(Value::new(session));
         let record = Record { key, value: None, timestamp, headers: Headers::default() };
-        self.emitter.update(context, record, change)
+        self.emitter.update(context, record, new, old)
     }
 
     fn emit_closed(
@@ -65,7 +66,7 @@ impl SessionAggregate {
         let id = self.emitter.store(context)?;
         for (key, value) in context.sessions(id).find_ended_sessions(from, to)? {
             let end = key.window.end;
-            self.emitter.emit(context, record, (key, end), value)?;
+            self.emitter.emit(context, record, key, end, value)?;
         }
         self.emitter.closed(context, close);
         Ok(())
@@ -104,12 +105,12 @@ impl Operator for SessionAggregate {
             if window != own {
                 for (session, value) in joined {
                     context.sessions(id).remove(&session.key, session.window)?;
-                    self.update(context, session, (None, Some(value)))?;
+                    self.update(context, session, None, Some(value))?;
                 }
             }
             aggregate = self.fold.add(Some(&key), record.value.as_ref(), aggregate.as_ref())?;
             context.sessions(id).put(&key, window, aggregate.as_ref())?;
-            self.update(context, WindowedKey { key, window }, (aggregate, None))?;
+            self.update(context, WindowedKey { key, window }, aggregate, None)?;
         }
         self.emit_closed(context, &record, close)
     }

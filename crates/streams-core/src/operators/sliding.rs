@@ -74,7 +74,8 @@ impl SlidingAggregate {
         context: &mut ProcessorContext<'_>,
         arrival: &Arrival<'_>,
         window: Window,
-        (old, time): (Option<Value>, i64),
+        old: Option<Value>,
+        time: i64,
     ) -> Result<()> {
         if window.end < arrival.close {
             return drop_record(context);
@@ -82,7 +83,7 @@ impl SlidingAggregate {
         let Arrival { record, key, .. } = arrival;
         let new = self.fold.add(Some(key), record.value.as_ref(), old.as_ref())?;
         let timestamp = if old.is_none() { record.timestamp } else { record.timestamp.max(time) };
-        self.set(context, arrival, window, (new, old, timestamp))
+        self.set(context, arrival, window, new, old, timestamp)
     }
 
     fn set(
@@ -90,14 +91,16 @@ impl SlidingAggregate {
         context: &mut ProcessorContext<'_>,
         Arrival { record, key, .. }: &Arrival<'_>,
         window: Window,
-        (new, old, timestamp): (Option<Value>, Option<Value>, i64),
+        new: Option<Value>,
+        old: Option<Value>,
+        timestamp: i64,
     ) -> Result<()> {
         let id = self.emitter.store(context)?;
         let stamped = new.clone().map(|value| Stamped { value, timestamp });
-        put_window(context, id, (key, window), stamped.as_ref())?;
+        put_window(context, id, key, window, stamped.as_ref())?;
         let key = Value::new(WindowedKey { key: (*key).clone(), window });
         let record = (*record).clone().with_key(Some(key)).with_timestamp(timestamp);
-        self.emitter.update(context, record, (new, old))
+        self.emitter.update(context, record, new, old)
     }
 
     /// Processes a record whose timestamp is less than the window size. All such records share the
@@ -121,9 +124,10 @@ impl SlidingAggregate {
                 found.previous = Some(stored.timestamp).filter(|last| *last < time);
                 combined = Some(stored);
             } else if start <= time {
-                let old = (Some(stored.value.clone()), stored.timestamp);
+                let old = Some(stored.value.clone());
+                let old_time = stored.timestamp;
                 found.right = Some(stored);
-                self.update(context, arrival, self.window(start)?, old)?;
+                self.update(context, arrival, self.window(start)?, old, old_time)?;
             } else {
                 found.has_right = true;
             }
@@ -133,14 +137,13 @@ impl SlidingAggregate {
         }
         self.create_right(context, arrival, &found)?;
         if let Some(previous) = found.previous.filter(|time| !found.starts.contains(&(time + 1))) {
-            let first = (self.fold.initial()?, time);
-            self.update(context, arrival, self.window(previous + 1)?, first)?;
+            self.update(context, arrival, self.window(previous + 1)?, self.fold.initial()?, time)?;
         }
-        let old = match combined {
+        let (old, old_time) = match combined {
             Some(combined) => (Some(combined.value), combined.timestamp),
             None => (self.fold.initial()?, time),
         };
-        self.update(context, arrival, self.window(0)?, old)
+        self.update(context, arrival, self.window(0)?, old, old_time)
     }
 
     /// Updates the windows that contain the record's timestamp, latest first, and creates any
@@ -156,15 +159,16 @@ impl SlidingAggregate {
         for (start, stored) in self.stored(context, arrival, from)?.into_iter().rev() {
             found.starts.push(start);
             let window = self.window(start)?;
-            let old = (Some(stored.value.clone()), stored.timestamp);
+            let old = Some(stored.value.clone());
+            let old_time = stored.timestamp;
             if start == time + 1 {
                 found.has_right = true;
             } else if window.end > time {
                 found.right.get_or_insert(stored);
-                self.update(context, arrival, window, old)?;
+                self.update(context, arrival, window, old, old_time)?;
             } else if window.end == time {
                 found.has_left = true;
-                self.update(context, arrival, window, old)?;
+                self.update(context, arrival, window, old, old_time)?;
                 if stored.timestamp >= time {
                     return Ok(());
                 }
@@ -190,8 +194,7 @@ impl SlidingAggregate {
             && !found.starts.contains(&start)
             && start + difference >= time
         {
-            let first = (self.fold.initial()?, time);
-            self.update(context, arrival, self.window(start)?, first)?;
+            self.update(context, arrival, self.window(start)?, self.fold.initial()?, time)?;
         }
         if !found.has_left {
             let has_previous = found.previous.is_some_and(|previous| time - difference <= previous);
@@ -199,7 +202,7 @@ impl SlidingAggregate {
                 Some(left) if has_previous => Some(left.value.clone()),
                 _ => self.fold.initial()?,
             };
-            self.update(context, arrival, self.window(time - difference)?, (old, time))?;
+            self.update(context, arrival, self.window(time - difference)?, old, time)?;
         }
         self.create_right(context, arrival, found)
     }
@@ -213,10 +216,14 @@ impl SlidingAggregate {
     ) -> Result<()> {
         let time = arrival.record.timestamp;
         match &found.right {
-            Some(right) if !found.has_right && right.timestamp > time => {
-                let new = (Some(right.value.clone()), None, right.timestamp);
-                self.set(context, arrival, self.window(time + 1)?, new)
-            }
+            Some(right) if !found.has_right && right.timestamp > time => self.set(
+                context,
+                arrival,
+                self.window(time + 1)?,
+                Some(right.value.clone()),
+                None,
+                right.timestamp,
+            ),
             _ => Ok(()),
         }
     }
@@ -250,7 +257,7 @@ impl SlidingAggregate {
         if to < 0 {
             return Ok(());
         }
-        self.emitter.emit_windows(context, record, (from, to), close)
+        self.emitter.emit_windows(context, record, from, to, close)
     }
 
     /// Emits results that storing the record would expire, regardless of the emit interval. As in
@@ -259,7 +266,8 @@ impl SlidingAggregate {
         &self,
         context: &mut ProcessorContext<'_>,
         record: &Record,
-        (before, close): (i64, i64),
+        before: i64,
+        close: i64,
     ) -> Result<()> {
         let last = self.emitter.last_close();
         let close = if before == -1 { close } else { before - self.windows.grace };
@@ -281,7 +289,7 @@ impl Operator for SlidingAggregate {
         };
         let before = self.observed.get();
         let close = self.observed.advance(record.timestamp) - self.windows.grace;
-        self.emit_expiring(context, &record, (before, close))?;
+        self.emit_expiring(context, &record, before, close)?;
         if record.timestamp + self.windows.difference < close {
             return drop_record(context);
         }

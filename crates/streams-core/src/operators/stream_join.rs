@@ -188,11 +188,12 @@ impl StreamJoin {
         &self,
         context: &mut ProcessorContext<'_>,
         record: &Record,
-        (time, other): (i64, Value),
+        time: i64,
+        other: Value,
     ) -> Result<()> {
         if let (Some(outer), Some(key)) = (&self.outer, &record.key) {
             let store = outer.store.id(context)?;
-            let place = context.outer_key(store, (time, self.side.opposite()), key)?;
+            let place = context.outer_key(store, time, self.side.opposite(), key)?;
             context.outer_remove(store, &place)?;
         }
         let key = record.key.as_ref();
@@ -229,7 +230,7 @@ impl Operator for StreamJoin {
         let partners = context.windows(other).fetch_range(key, from, to)?;
         let is_unmatched = partners.is_empty();
         for (time, row) in partners {
-            self.forward_joined(context, &record, (time, row.value))?;
+            self.forward_joined(context, &record, time, row.value)?;
         }
         if !is_unmatched || !self.side.is_outer {
             return Ok(());
@@ -238,7 +239,7 @@ impl Operator for StreamJoin {
             Some(outer) if to >= stream_time => {
                 self.time().oldest.set(self.time().oldest.get().min(time));
                 let store = outer.store.id(context)?;
-                let place = context.outer_key(store, (time, self.side.side), key)?;
+                let place = context.outer_key(store, time, self.side.side, key)?;
                 context.outer_add(store, &place, value, &outer.serdes[self.side.side as usize])
             }
             _ => self.forward_with_null(context, record),

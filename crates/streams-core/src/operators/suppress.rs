@@ -21,11 +21,7 @@ pub(crate) struct Suppress {
 }
 
 impl Suppress {
-    pub fn new(
-        store: &str,
-        (wait, is_final): (i64, bool),
-        limits: crate::dsl::BufferConfig,
-    ) -> Self {
+    pub fn new(store: &str, wait: i64, is_final: bool, limits: crate::dsl::BufferConfig) -> Self {
         Self { buffer: StoreRef::new(store), wait, is_final, limits, observed: Moment::new(-1) }
     }
 

@@ -154,7 +154,7 @@ impl Operator for MergeJoin {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let mut change = Change::of(record.value.as_ref())?;
         if let Some(store) = &self.store {
-            return store.put(context, record, (change.new, change.old));
+            return store.put(context, record, change.new, change.old);
         }
         if !self.sends_old {
             change.old = None;

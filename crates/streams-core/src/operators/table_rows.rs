@@ -35,7 +35,7 @@ impl Operator for TableRows {
             return Ok(());
         }
         match &self.store {
-            Some(store) => store.put(context, record, (new, old)),
+            Some(store) => store.put(context, record, new, old),
             None => {
                 let change = Change { new, old, is_latest: change.is_latest };
                 context.forward(record.with_value(change.into_value()))

@@ -22,6 +22,6 @@ impl Operator for TableSource {
             return context.forward(record.with_value(Change::latest(new, None).into_value()));
         };
         let old = store.get(context, key)?.map(|row| row.value);
-        store.put(context, record, (new, old))
+        store.put(context, record, new, old)
     }
 }

@@ -43,7 +43,8 @@ impl TableStore {
         &self,
         context: &mut ProcessorContext<'_>,
         record: Record,
-        (new, old): (Option<Value>, Option<Value>),
+        new: Option<Value>,
+        old: Option<Value>,
     ) -> Result<()> {
         let Some(key) = &record.key else { return Ok(()) };
         let id = self.id(context)?;

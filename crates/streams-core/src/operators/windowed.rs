@@ -90,7 +90,8 @@ impl Emitter {
         &self,
         context: &mut ProcessorContext<'_>,
         record: Record,
-        (new, old): (Option<Value>, Option<Value>),
+        new: Option<Value>,
+        old: Option<Value>,
     ) -> Result<()> {
         if !self.is_direct(context)? {
             return Ok(());
@@ -134,13 +135,14 @@ impl Emitter {
         &self,
         context: &mut ProcessorContext<'_>,
         record: &Record,
-        (from, to): (i64, i64),
+        from: i64,
+        to: i64,
         close: i64,
     ) -> Result<()> {
         let id = self.store(context)?;
         for (key, row) in context.windows(id).fetch_all(from, to)? {
             let timestamp = row.timestamp.unwrap_or(-1);
-            self.emit(context, record, (key, timestamp), row.value)?;
+            self.emit(context, record, key, timestamp, row.value)?;
         }
         self.closed(context, close);
         Ok(())
@@ -150,7 +152,8 @@ impl Emitter {
         &self,
         context: &mut ProcessorContext<'_>,
         record: &Record,
-        (key, timestamp): (WindowedKey, i64),
+        key: WindowedKey,
+        timestamp: i64,
         value: Value,
     ) -> Result<()> {
         let record = Record {
@@ -198,13 +201,13 @@ impl WindowAggregate {
         };
         let new = self.fold.add(Some(key), record.value.as_ref(), old.as_ref())?;
         let timestamp_kept = if new.is_some() { timestamp } else { -1 };
-        context.windows(id).put_at((key, place), new.as_ref(), timestamp_kept)?;
+        context.windows(id).put_at(key, place, new.as_ref(), timestamp_kept)?;
         if !self.emitter.is_direct(context)? {
             return Ok(());
         }
         let key = Value::new(WindowedKey { key: key.clone(), window });
         let record = record.clone().with_key(Some(key)).with_timestamp(timestamp);
-        self.emitter.update(context, record, (new, old))
+        self.emitter.update(context, record, new, old)
     }
 
     /// Emits the final results of the windows that closed since the last emit.
@@ -237,7 +240,7 @@ impl WindowAggregate {
         let is_new =
             last == -1 || !self.windows.windows_for(to).eq(self.windows.windows_for(from - 1));
         if to >= 0 && is_new {
-            self.emitter.emit_windows(context, record, (from, to), close)?;
+            self.emitter.emit_windows(context, record, from, to, close)?;
         }
         Ok(())
     }
@@ -251,7 +254,8 @@ impl WindowAggregate {
         &self,
         context: &mut ProcessorContext<'_>,
         record: &Record,
-        (before, close): (i64, i64),
+        before: i64,
+        close: i64,
     ) -> Result<()> {
         if record.timestamp <= before || self.emitter.strategy == EmitStrategy::OnWindowUpdate {
             return Ok(());
@@ -279,7 +283,7 @@ impl Operator for WindowAggregate {
         let Some(key) = record.key.clone() else { return drop_record(context) };
         let before = self.observed.get();
         let close = self.observed.advance(record.timestamp) - self.windows.grace();
-        self.emit_hidden(context, &record, (before, close))?;
+        self.emit_hidden(context, &record, before, close)?;
         for window in self.windows.windows_for(record.timestamp) {
             if window.end > close {
                 self.update(context, &record, &key, window)?;
@@ -295,7 +299,8 @@ impl Operator for WindowAggregate {
 pub(super) fn put_window(
     context: &mut ProcessorContext<'_>,
     id: usize,
-    (key, window): (&Value, Window),
+    key: &Value,
+    window: Window,
     stamped: Option<&Stamped>,
 ) -> Result<()> {
     let timestamp = stamped.map_or(-1, |stamped| stamped.timestamp);

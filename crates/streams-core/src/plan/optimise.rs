@@ -44,7 +44,7 @@ impl Plan {
             };
             let key = serdes(self, true);
             let value = serdes(self, false);
-            let mut single = repartition(self, (key, value), &topic);
+            let mut single = repartition(self, key, value, &topic);
             single.topic = topic;
             single.is_optional = true;
             let name = single.source.clone();

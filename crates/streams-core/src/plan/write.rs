@@ -148,24 +148,26 @@ impl Plan {
                 connect(topology, &name, &stores)?;
             }
             Step::ToTable { table, store } => {
-                write_table(topology, &name, &parents, (&table, store))?
+                write_table(topology, &name, &parents, &table, store)?
             }
             Step::TableSource { source, processor, table, store } => {
                 let reuses = self.config.optimisations()?.reuse_source_topics;
                 let TopicSelection::Topics(topics) = source.1.topics.clone() else { return Ok(()) };
                 topology.source(&source.0, source.1)?;
                 let store_name = store.name.clone();
-                write_table(topology, &processor, &[&source.0], (&table, store))?;
+                write_table(topology, &processor, &[&source.0], &table, store)?;
                 if let (true, true, Some(topic)) =
                     (reuses, table.is_stored.is_set(), topics.first())
                 {
                     topology.log_to_source(&store_name, topic)?;
                 }
             }
-            Step::GlobalStore { source, processor, store } => {
-                let source = (&source.0[..], source.1);
-                let processor = (&processor.0[..], processor.1);
-                topology.global_store(store, source, processor)?;
+            Step::GlobalStore {
+                source: (source, spec),
+                processor: (processor, supplier),
+                store,
+            } => {
+                topology.global_store(store, &source, spec, &processor, supplier)?;
             }
             Step::BufferedJoin { supplier, stores, buffer, grace } => {
                 topology.processor(&name, supplier, &parents)?;
@@ -194,7 +196,8 @@ fn write_table(
     topology: &mut Topology,
     name: &str,
     parents: &[&str],
-    (table, store): (&SourceTable, StoreSpec),
+    table: &SourceTable,
+    store: StoreSpec,
 ) -> Result<()> {
     let source = table.clone();
     let supplier = supply(move || {

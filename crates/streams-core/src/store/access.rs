@@ -73,12 +73,12 @@ impl ProcessorContext<'_> {
         Ok(Some(stamped))
     }
 
-    /// Writes a row to the cache, or directly to an uncached store. `key` is the key and its
-    /// encoded store key.
+    /// Writes a row to the cache, or directly to an uncached store. `place` is the encoded `key`.
     pub(super) fn write(
         &mut self,
         store: usize,
-        key: (&Value, &[u8]),
+        key: &Value,
+        place: &[u8],
         value: Option<RowValue>,
     ) -> Result<()> {
         let begun = self.begin();
@@ -87,7 +87,7 @@ impl ProcessorContext<'_> {
             (None, Shape::Session { .. }) => Operation::Remove,
             _ => Operation::Put,
         };
-        let written = self.write_row(store, key, value);
+        let written = self.write_row(store, key, place, value);
         self.end(store, operation, begun);
         written
     }
@@ -114,7 +114,8 @@ impl ProcessorContext<'_> {
     fn write_row(
         &mut self,
         store: usize,
-        (key, place): (&Value, &[u8]),
+        key: &Value,
+        place: &[u8],
         value: Option<RowValue>,
     ) -> Result<()> {
         if let Some(value) = &value {
@@ -316,7 +317,7 @@ impl ProcessorContext<'_> {
         }
         self.write_through(store, &row.key, bytes)?;
         let old = old.filter(|_| listener.sends_old).map(RowValue::Bytes);
-        let record = self.flushed_record(store, (&row.key, key), (row.value, old))?;
+        let record = self.flushed_record(store, &row.key, key, row.value, old)?;
         self.forward_from(listener.node, record)
     }
 
@@ -324,8 +325,10 @@ impl ProcessorContext<'_> {
     fn flushed_record(
         &mut self,
         store: usize,
-        (place, key): (&Bytes, Option<Value>),
-        (new, old): (Option<RowValue>, Option<RowValue>),
+        place: &Bytes,
+        key: Option<Value>,
+        new: Option<RowValue>,
+        old: Option<RowValue>,
     ) -> Result<Record> {
         let context = self.state.record.as_ref();
         let (mut timestamp, mut headers) = context

@@ -51,7 +51,7 @@ fn process(task: &mut Task, offset: i64, key: &str, value: Option<Bytes>) {
     let headers = Vec::new();
     let record =
         InputRecord { topic, partition: 0, offset, timestamp: offset, key, value, headers };
-    task.add_record(record).expect("taken");
+    task.add_record(record).expect("accepted");
     assert!(task.process().expect("processed"));
 }
 
@@ -91,7 +91,8 @@ fn standby_tasks_have_their_newest_rows_after_a_query() {
     for sum in [1_i64, 2] {
         let topic = "changelog".into();
         let key = Some(Bytes::from_static(b"a"));
-        let (value, headers) = (Some(sum.write()), Vec::new());
+        let value = Some(sum.write());
+        let headers = Vec::new();
         let record =
             InputRecord { topic, partition: 0, offset: sum, timestamp: sum, key, value, headers };
         task.restore("sums", &record).expect("restored");
@@ -122,7 +123,7 @@ struct Narrow(Mutex<Vec<(Option<usize>, i64)>>);
 
 impl Gate for Narrow {
     fn takes(&self, record: &LeavingRecord<'_>) -> bool {
-        self.0.lock().expect("whole").push((record.value_bytes, record.timestamp));
+        self.0.lock().expect("not poisoned").push((record.value_bytes, record.timestamp));
         record.value_bytes.is_none_or(|bytes| bytes <= 20)
     }
 
@@ -152,7 +153,7 @@ fn gates_judge_values_by_the_bytes_that_they_will_have() {
         task.commit().expect("committed");
         assert_eq!(written.load(Ordering::Relaxed), expected);
         assert_eq!(rows_of(&mut task), Rows::from([("a".to_owned(), "last".to_owned())]));
-        gate.0.lock().expect("whole").clone()
+        gate.0.lock().expect("not poisoned").clone()
     };
     let sizes = run(true, 1);
     assert_eq!(sizes, [(Some(13), 1), (Some(12), 2), (Some(33), 3)]);

@@ -43,7 +43,7 @@ impl KeyValueStore<'_, '_> {
         let place = self.place(key)?;
         let slot = self.context.slot(self.id);
         let value = value.map(|value| slot.row_value(value, timestamp)).transpose()?;
-        self.context.write(self.id, (key, &place), value)?;
+        self.context.write(self.id, key, &place, value)?;
         self.context.state.place = place;
         Ok(())
     }

@@ -30,7 +30,7 @@ pub(crate) struct EntryKey {
 impl EntryKey {
     /// Creates the key of a session entry. In-memory stores invert the start so that later starts
     /// sort first.
-    pub fn of_session(layout: Layout, key: Bytes, (start, end): (i64, i64)) -> Self {
+    pub fn of_session(layout: Layout, key: Bytes, start: i64, end: i64) -> Self {
         let second = if layout == Layout::Memory { i64::MAX.wrapping_sub(start) } else { start };
         Self { key, time: end, second }
     }
@@ -58,7 +58,7 @@ impl Layout {
             bytes.put_slice(&entry.key);
             Ok(())
         };
-        let written = self.write(&mut bytes, (entry.time, entry.second), key);
+        let written = self.write(&mut bytes, entry.time, entry.second, key);
         debug_assert!(written.is_ok(), "the key is already serialized");
         bytes.freeze()
     }
@@ -67,7 +67,8 @@ impl Layout {
     pub fn write(
         self,
         bytes: &mut BytesMut,
-        (time, second): (i64, i64),
+        time: i64,
+        second: i64,
         key: impl FnOnce(&mut BytesMut) -> Result<()>,
     ) -> Result<()> {
         bytes.put_i64(self.segment(time));

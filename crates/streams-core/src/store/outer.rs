@@ -31,7 +31,8 @@ impl ProcessorContext<'_> {
     pub(crate) fn outer_key(
         &mut self,
         store: usize,
-        (timestamp, side): (i64, Side),
+        timestamp: i64,
+        side: Side,
         key: &Value,
     ) -> Result<Bytes> {
         let key = self.slot(store).key_bytes(key)?;

@@ -45,7 +45,7 @@ impl Slot {
                 let (key, mut rest) = split_end(key, 16).ok_or_else(|| self.unreadable())?;
                 let end = rest.get_i64();
                 let start = rest.get_i64();
-                self.store(&layout.encode(&EntryKey::of_session(layout, key, (start, end))), value);
+                self.store(&layout.encode(&EntryKey::of_session(layout, key, start, end)), value);
             }
             Shape::Versioned { retention } => {
                 self.rows.observed = self.rows.observed.max(record.timestamp);

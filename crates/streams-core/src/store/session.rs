@@ -31,7 +31,7 @@ impl SessionStore<'_, '_> {
     fn entry(&mut self, key: &Value, window: Window) -> Result<Bytes> {
         let layout = self.layout()?;
         let key = self.context.slot(self.id).key_bytes(key)?;
-        Ok(layout.encode(&EntryKey::of_session(layout, key, (window.start, window.end))))
+        Ok(layout.encode(&EntryKey::of_session(layout, key, window.start, window.end)))
     }
 
     /// Sets the aggregate of a session. `None` deletes it.
@@ -40,7 +40,7 @@ impl SessionStore<'_, '_> {
         let entry = self.entry(key, window.of_session()?)?;
         let slot = self.context.slot(self.id);
         let value = aggregate.map(|value| slot.row_value(value, 0)).transpose()?;
-        self.context.write(self.id, (key, &entry), value)
+        self.context.write(self.id, key, &entry, value)
     }
 
     /// Deletes a session.
@@ -66,7 +66,7 @@ impl SessionStore<'_, '_> {
         let key = self.context.slot(self.id).key_bytes(key)?;
         let entries = self
             .context
-            .fetch_key(self.id, layout, &key, (earliest_end.max(0), i64::MAX))?
+            .fetch_key(self.id, layout, &key, earliest_end.max(0), i64::MAX)?
             .into_iter()
             .map(|(entry, value)| (layout.encode(&entry), value));
         self.sessions(entries.collect(), |window| window.start <= latest_start)

@@ -49,7 +49,7 @@ impl WindowStore<'_, '_> {
     ) -> Result<()> {
         check_writable(self.is_read_only)?;
         let place = self.place(key, window_start)?;
-        self.put_at((key, place), value, timestamp)
+        self.put_at(key, place, value, timestamp)
     }
 
     /// Returns the row of `key` in the window that starts at `window_start`, if any.
@@ -66,15 +66,16 @@ impl WindowStore<'_, '_> {
         let layout = self.shape()?.layout;
         let mut place = self.context.take_key_buffer();
         let slot = self.context.slot(self.id);
-        let numbers = (window_start, slot.rows.sequence);
-        layout.write(&mut place, numbers, |out| slot.write_key(key, out))?;
+        layout
+            .write(&mut place, window_start, slot.rows.sequence, |out| slot.write_key(key, out))?;
         Ok(place)
     }
 
     /// Like `put`, with an already encoded store key.
     pub(crate) fn put_at(
         &mut self,
-        (key, mut place): (&Value, BytesMut),
+        key: &Value,
+        mut place: BytesMut,
         value: Option<&Value>,
         timestamp: i64,
     ) -> Result<()> {
@@ -96,7 +97,7 @@ impl WindowStore<'_, '_> {
                 return self.context.log_row(self.id, &place, None);
             }
         }
-        self.context.write(self.id, (key, &place), value)?;
+        self.context.write(self.id, key, &place, value)?;
         self.context.state.place = place;
         Ok(())
     }
@@ -115,7 +116,7 @@ impl WindowStore<'_, '_> {
         let layout = self.shape()?.layout;
         let slot = self.context.slot(self.id);
         let key = slot.key_bytes(key)?;
-        let entries = self.context.fetch_key(self.id, layout, &key, (from.max(0), to))?;
+        let entries = self.context.fetch_key(self.id, layout, &key, from.max(0), to)?;
         let slot = self.context.slot(self.id);
         let row = |(entry, value): (EntryKey, RowValue)| {
             let (value, timestamp) = slot.stamped_of(&value)?;
@@ -138,20 +139,21 @@ impl WindowStore<'_, '_> {
     pub fn fetch_all(&mut self, from: i64, to: i64) -> Result<Vec<(WindowedKey, Row)>> {
         let bounds = self.shape()?.layout.span(from, to);
         let entries = self.context.scan(self.id, &bounds)?;
-        self.windows(entries, (from, to))
+        self.windows(entries, from, to)
     }
 
     /// Returns the next batch of windows in the order of [`all`](Self::all), and advances `cursor`.
     pub fn next_batch(&mut self, cursor: &mut Cursor) -> Result<Vec<(WindowedKey, Row)>> {
         self.shape()?;
         let entries = self.context.next_rows(self.id, cursor)?;
-        self.windows(entries, (0, i64::MAX))
+        self.windows(entries, 0, i64::MAX)
     }
 
     fn windows(
         &mut self,
         entries: Vec<(Bytes, RowValue)>,
-        (from, to): (i64, i64),
+        from: i64,
+        to: i64,
     ) -> Result<Vec<(WindowedKey, Row)>> {
         let shape = self.shape()?;
         let slot = self.context.slot(self.id);
@@ -195,7 +197,8 @@ impl ProcessorContext<'_> {
         store: usize,
         layout: Layout,
         key: &Bytes,
-        (from, to): (i64, i64),
+        from: i64,
+        to: i64,
     ) -> Result<Vec<(EntryKey, RowValue)>> {
         if from > to {
             return Ok(Vec::new());
@@ -203,7 +206,7 @@ impl ProcessorContext<'_> {
         let is_wanted =
             |entry: &EntryKey| entry.key == *key && entry.time >= from && entry.time <= to;
         let mut found = Vec::new();
-        for bounds in self.ranges_of(store, layout, key, (from, to))? {
+        for bounds in self.ranges_of(store, layout, key, from, to)? {
             let entries = self
                 .scan(store, &bounds)?
                 .into_iter()
@@ -220,7 +223,8 @@ impl ProcessorContext<'_> {
         store: usize,
         layout: Layout,
         key: &Bytes,
-        (from, to): (i64, i64),
+        from: i64,
+        to: i64,
     ) -> Result<Vec<Bounds>> {
         if !matches!(layout, Layout::KeyFirst { .. }) {
             return Ok(vec![layout.span(from, to)]);

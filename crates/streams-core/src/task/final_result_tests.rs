@@ -86,7 +86,7 @@ impl Run {
         let headers = Vec::new();
         let record =
             InputRecord { topic, partition: 0, offset: 0, timestamp: time, key, value, headers };
-        self.task.add_record(record).expect("taken");
+        self.task.add_record(record).expect("accepted");
         while self.task.process().expect("processed") {}
     }
 
@@ -96,7 +96,7 @@ impl Run {
         self.disk.write(changes);
         for record in self.task.take_produced().into_iter().filter(|record| &*record.topic == "out")
         {
-            let start = String::from_utf8(record.key.expect("a key").to_vec()).expect("a text");
+            let start = String::from_utf8(record.key.expect("a key").to_vec()).expect("a string");
             self.sent.push(start.parse::<i64>().expect("a number") / SECOND);
         }
     }

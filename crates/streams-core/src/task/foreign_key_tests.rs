@@ -44,7 +44,7 @@ impl Join {
         let headers = Vec::new();
         let record =
             InputRecord { topic, partition: 0, offset: 0, timestamp: 1, key, value, headers };
-        self.task.add_record(record).expect("taken");
+        self.task.add_record(record).expect("accepted");
         while self.task.process().expect("processed") {}
         let text = |bytes: Bytes| String::from_utf8(bytes.to_vec()).expect("text");
         for record in self.task.take_produced() {

@@ -36,7 +36,7 @@ impl<'a> Run<'a> {
     fn give(&mut self, topic: &str, key: &str, time: i64) {
         self.now += 2000;
         self.task.set_time(self.now);
-        self.task.add_record(input(topic, key, time)).expect("taken");
+        self.task.add_record(input(topic, key, time)).expect("accepted");
         while self.task.process().expect("processed") {
             self.task.punctuate(PunctuationType::StreamTime).expect("punctuated");
         }

@@ -148,7 +148,7 @@ impl Task {
     /// # Panics
     /// If records have been added to the task.
     pub fn merge_partitions(&mut self, topic: &str, count: i32) {
-        assert!(self.last_topic.is_none(), "partitions are merged before the first record");
+        assert!(self.last_topic.is_none(), "partitions must be merged before adding records");
         let Some(index) = self.queue_of(topic) else { return };
         let whole = self.queues.remove(index);
         self.queues.extend((0..count).map(|partition| Queue {

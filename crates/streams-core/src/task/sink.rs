@@ -79,11 +79,13 @@ impl SinkNode {
             context.state.dropped += 1;
             return Ok(());
         }
-        let Some(key) = self.write(context, &topic, record, (Part::Key, key, &self.key))? else {
+        let Some(key) = self.write(context, &topic, record, Part::Key, key, &self.key)? else {
             return Ok(());
         };
-        let content = (Part::Value, value, &self.value);
-        let Some(value) = self.write(context, &topic, record, content)? else { return Ok(()) };
+        let Some(value) = self.write(context, &topic, record, Part::Value, value, &self.value)?
+        else {
+            return Ok(());
+        };
         // A foreign-key join response returns to the subscriber's partition, unless that table has
         // a custom partitioner.
         let response = record
@@ -148,7 +150,9 @@ impl SinkNode {
         context: &mut ProcessorContext<'_>,
         topic: &str,
         record: &Record,
-        (part, content, serde): (Part, Nullable<'_>, &SerdeRef),
+        part: Part,
+        content: Nullable<'_>,
+        serde: &SerdeRef,
     ) -> Result<Option<Option<Bytes>>> {
         let Some(content) = content else { return Ok(Some(None)) };
         let error = match context.state.written.write(topic, content, &**serde) {

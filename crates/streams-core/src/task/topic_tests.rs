@@ -32,7 +32,7 @@ fn give(task: &mut Task, topic: &str, offset: i64, timestamp: i64) {
     let key = None;
     let headers = Vec::new();
     task.add_record(InputRecord { topic, partition: 0, offset, timestamp, key, value, headers })
-        .expect("taken");
+        .expect("accepted");
 }
 
 /// Processes all records and returns the output values.

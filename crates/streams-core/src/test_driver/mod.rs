@@ -45,7 +45,7 @@ impl TopologyTestDriver {
         key_serde: SerdeRef,
         value_serde: SerdeRef,
     ) -> TestInputTopic<K, V> {
-        TestInputTopic::new(self.0.clone(), topic, (key_serde, value_serde))
+        TestInputTopic::new(self.0.clone(), topic, key_serde, value_serde)
     }
 
     /// Returns a handle for reading from a topic.
@@ -60,7 +60,7 @@ impl TopologyTestDriver {
         key_serde: SerdeRef,
         value_serde: SerdeRef,
     ) -> TestOutputTopic<K, V> {
-        TestOutputTopic::new(self.0.clone(), topic, (key_serde, value_serde))
+        TestOutputTopic::new(self.0.clone(), topic, key_serde, value_serde)
     }
 
     /// Writes a serialized record to a topic and processes it to completion.

@@ -62,7 +62,7 @@ impl TreeSet {
             }
             if self.side_of(parent, index) != side {
                 self.rotate(parent, side);
-                (index, parent) = (parent, index);
+                std::mem::swap(&mut index, &mut parent);
             }
             self.entries[parent].is_red = false;
             self.entries[above].is_red = true;

@@ -319,7 +319,7 @@ mod tests {
         let plan = TaskPlan::new(&join, &counts(&[("in", 4)])).expect("planned");
         assert!(plan.internal_topics.iter().all(|topic| topic.partitions == 4), "{plan:?}");
         let circle = [reading(0, &["answers"], "asked"), answering];
-        let unknown = TaskPlan::new(&circle, &counts(&[])).expect_err("a circle");
+        let unknown = TaskPlan::new(&circle, &counts(&[])).expect_err("a cycle");
         assert_eq!(unknown.kind(), ErrorKind::TaskAssignment);
     }
 }

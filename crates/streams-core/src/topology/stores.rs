@@ -99,18 +99,16 @@ impl Topology {
         supplier: ProcessorSupplier,
     ) -> Result<&mut Self> {
         let source_spec = global_source(topic, consumed);
-        self.global_store(
-            store.0.clone(),
-            (source, source_spec),
-            (processor, operator_of(supplier)),
-        )
+        self.global_store(store.0.clone(), source, source_spec, processor, operator_of(supplier))
     }
 
     pub(crate) fn global_store(
         &mut self,
         spec: StoreSpec,
-        (source, source_spec): (&str, SourceSpec),
-        (processor, supplier): (&str, OperatorSupplier),
+        source: &str,
+        source_spec: SourceSpec,
+        processor: &str,
+        supplier: OperatorSupplier,
     ) -> Result<&mut Self> {
         let TopicSelection::Topics(topics) = &source_spec.topics else {
             return Err(Error::topology("a global store must read exactly one topic"));

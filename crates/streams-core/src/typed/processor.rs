@@ -98,12 +98,12 @@ impl<K: Data, V: Data> Record<K, V> {
 
     /// Returns the key.
     pub fn key(&self) -> K::Ref<'_> {
-        K::view(self.untyped.key.as_ref()).expect("the type was checked when the record was made")
+        K::view(self.untyped.key.as_ref()).expect("the type was checked at construction")
     }
 
     /// Returns the value.
     pub fn value(&self) -> V::Ref<'_> {
-        V::view(self.untyped.value.as_ref()).expect("the type was checked when the record was made")
+        V::view(self.untyped.value.as_ref()).expect("the type was checked at construction")
     }
 
     /// Returns the timestamp, in milliseconds since the Unix epoch.

@@ -30,8 +30,7 @@ pub struct KStream<K, V> {
 
 impl<K: Data, V: Data> KStream<K, V> {
     pub(super) fn new(draft: Draft<Stream>) -> Self {
-        let serdes = || (K::serde(), V::serde());
-        let draft = draft.reshaped(|stream| Ok(stream.clone().or_serdes(serdes())));
+        let draft = draft.reshaped(|stream| Ok(stream.clone().or_serdes(K::serde(), V::serde())));
         Self { draft, types: PhantomData }
     }
 
@@ -163,7 +162,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         Self::new(self.draft.with(&other.draft, |(stream, other), name| {
             let merged = stream.merge(other, name)?;
             Ok(match (stream.key.clone(), stream.value.clone()) {
-                (Some(key), Some(value)) => merged.or_serdes((key, value)),
+                (Some(key), Some(value)) => merged.or_serdes(key, value),
                 _ => merged,
             })
         }))

@@ -32,7 +32,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         windows: JoinWindows,
         options: StreamJoined,
     ) -> KStream<K, W> {
-        self.join_by(Stream::join, other, joiner::<V, T, W>(function), (windows, options))
+        self.join_by(Stream::join, other, joiner::<V, T, W>(function), windows, options)
     }
 
     /// Like `join`, but the joiner also receives the key.
@@ -43,7 +43,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         windows: JoinWindows,
     ) -> KStream<K, W> {
         let joiner = joiner_with_key::<K, V, T, W>(function);
-        self.join_by(Stream::join, other, joiner, (windows, StreamJoined::default()))
+        self.join_by(Stream::join, other, joiner, windows, StreamJoined::default())
     }
 
     /// Like `join`, but also emits the unmatched records of this stream.
@@ -65,7 +65,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         options: StreamJoined,
     ) -> KStream<K, W> {
         let joiner = joiner::<V, Option<T>, W>(function);
-        self.join_by(Stream::left_join, other, joiner, (windows, options))
+        self.join_by(Stream::left_join, other, joiner, windows, options)
     }
 
     /// Like `left_join`, but the joiner also receives the key.
@@ -76,7 +76,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         windows: JoinWindows,
     ) -> KStream<K, W> {
         let joiner = joiner_with_key::<K, V, Option<T>, W>(function);
-        self.join_by(Stream::left_join, other, joiner, (windows, StreamJoined::default()))
+        self.join_by(Stream::left_join, other, joiner, windows, StreamJoined::default())
     }
 
     /// Like `join`, but also emits the unmatched records of both streams.
@@ -98,7 +98,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         options: StreamJoined,
     ) -> KStream<K, W> {
         let joiner = joiner::<Option<V>, Option<T>, W>(function);
-        self.join_by(Stream::outer_join, other, joiner, (windows, options))
+        self.join_by(Stream::outer_join, other, joiner, windows, options)
     }
 
     /// Like `outer_join`, but the joiner also receives the key.
@@ -112,7 +112,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         windows: JoinWindows,
     ) -> KStream<K, W> {
         let joiner = joiner_with_key::<K, Option<V>, Option<T>, W>(function);
-        self.join_by(Stream::outer_join, other, joiner, (windows, StreamJoined::default()))
+        self.join_by(Stream::outer_join, other, joiner, windows, StreamJoined::default())
     }
 
     fn join_by<T: Data, W: Data>(
@@ -120,7 +120,8 @@ impl<K: Data, V: Data> KStream<K, V> {
         join: Join,
         other: &KStream<K, T>,
         joiner: Combiner,
-        (windows, options): (JoinWindows, StreamJoined),
+        windows: JoinWindows,
+        options: StreamJoined,
     ) -> KStream<K, W> {
         KStream::new(self.draft.with(&other.draft, |(stream, other), name| {
             let options = StreamJoined {

@@ -39,8 +39,7 @@ impl<K: Data, V: Data> GlobalKTable<K, V> {
 
 impl<K: Data, V: Data> KTable<K, V> {
     pub(super) fn new(draft: Draft<Table>) -> Self {
-        let serdes = || (K::serde(), V::serde());
-        let draft = draft.reshaped(|table| Ok(table.clone().or_serdes(serdes())));
+        let draft = draft.reshaped(|table| Ok(table.clone().or_serdes(K::serde(), V::serde())));
         Self { draft, types: PhantomData }
     }
 

@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn instances_that_start_again_keep_their_process_id() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let first = Uuid::from_bytes([7; 16]);
         let second = Uuid::from_bytes([9; 16]);
         let directory = StateDirectory::open(folder.path(), "app", first).expect("opened");
@@ -214,13 +214,13 @@ mod tests {
         let refused = StateDirectory::open(folder.path(), "app", second).err().expect("locked");
         assert!(refused.message().contains("multiple instances"), "{refused}");
         drop(directory);
-        let again = StateDirectory::open(folder.path(), "app", second).expect("free");
+        let again = StateDirectory::open(folder.path(), "app", second).expect("unlocked");
         assert_eq!(again.process_id, first);
     }
 
     #[test]
     fn only_old_folders_of_free_tasks_are_deleted() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let directory =
             StateDirectory::open(folder.path(), "app", Uuid::from_bytes([1; 16])).expect("opened");
         let used = TaskId::new(0, 1);

@@ -283,7 +283,7 @@ mod tests {
 
     #[test]
     fn rows_and_positions_survive_a_start() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let stores: [Arc<str>; 2] = ["counts".into(), "names".into()];
         let state = TaskState::open(folder.path(), &stores).expect("opened");
         let row = |key: &'static str, value: Option<&'static str>| {
@@ -301,7 +301,7 @@ mod tests {
         assert!(matches!(TaskState::open(folder.path(), &stores), Err(OpenError::Locked)));
         assert!(TaskState::lock(folder.path()).is_none());
         drop(state);
-        let lock = TaskState::lock(folder.path()).expect("free");
+        let lock = TaskState::lock(folder.path()).expect("unlocked");
         assert!(matches!(TaskState::open(folder.path(), &stores), Err(OpenError::Locked)));
         drop(lock);
         let state = TaskState::open(folder.path(), &stores).expect("opened");
@@ -320,7 +320,7 @@ mod tests {
 
     #[test]
     fn topics_that_were_created_again_are_told_apart() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let ids = |id: u8| TopicIds::from([("counts".into(), Uuid::from_bytes([id; 16]))]);
         let state = TaskState::open(folder.path(), &["counts".into()]).expect("opened");
         let positions = Positions::from([(TopicPartition::new("counts", 0), 7)]);
@@ -335,12 +335,13 @@ mod tests {
     #[test]
     fn damaged_files_are_told_from_those_in_use() {
         let files = |folder: &Path| -> Vec<PathBuf> {
-            let entries = std::fs::read_dir(folder.join(FOLDER)).expect("a folder").flatten();
+            let entries =
+                std::fs::read_dir(folder.join(FOLDER)).expect("a temporary directory").flatten();
             let files = entries.map(|entry| entry.path()).filter(|path| path.is_file());
             files.filter(|path| !path.ends_with("lock")).collect()
         };
         let written = || {
-            let folder = tempfile::tempdir().expect("a folder");
+            let folder = tempfile::tempdir().expect("a temporary directory");
             let state = TaskState::open(folder.path(), &["counts".into()]).expect("opened");
             let row = (Bytes::from_static(b"a"), Some(Bytes::from_static(b"1")));
             state.write(vec![("counts".into(), vec![row])], &Positions::new()).expect("written");
@@ -368,7 +369,7 @@ mod tests {
     /// in-memory store `names`.
     #[test]
     fn positions_count_only_for_stores_whose_rows_were_there() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let changelogs = ["counts", "names"].map(|store| TopicPartition::new(store, 0));
         let state = TaskState::open(folder.path(), &["counts".into()]).expect("opened");
         let both = changelogs.each_ref().map(|changelog| (changelog.clone(), 7));

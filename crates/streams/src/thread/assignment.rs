@@ -233,8 +233,7 @@ impl Worker<'_> {
         }
         let positions = found.changelogs.iter().map(Changelog::first_position).collect();
         self.restorer.begin(id, found.changelogs, role).await?;
-        let state = (found.state, positions);
-        let mut task = LocalTask::new(task, partitions, role, changelogs, state);
+        let mut task = LocalTask::new(task, partitions, role, changelogs, found.state, positions);
         task.go_on_from(&committed);
         self.shared.tasks.lock().add(id, task);
         self.handle.meters.task_created.record(1, 0, Duration::ZERO, self.now());

@@ -31,7 +31,8 @@ impl Shared {
     /// returns the offsets for the caller to commit.
     pub async fn commit(&self) -> Result<CommitOffsets> {
         let mut output = self.output.lock().await;
-        let (running, mut offsets) = (self.tasks.lock().running_ids(), CommitOffsets::new());
+        let running = self.tasks.lock().running_ids();
+        let mut offsets = CommitOffsets::new();
         if running.is_empty() {
             // Before the first assignment there is no membership to commit with.
             return Ok(offsets);

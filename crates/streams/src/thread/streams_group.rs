@@ -161,7 +161,7 @@ impl Worker<'_> {
     }
 
     fn group(&mut self) -> &mut StreamsGroup {
-        self.streams_group.as_mut().expect("only members of a streams group get here")
+        self.streams_group.as_mut().expect("the thread uses the streams group protocol")
     }
 
     /// Returns the tasks in a heartbeat response, and whether all of them were resolved. Topic

@@ -103,7 +103,8 @@ impl LocalTask {
         partitions: BTreeSet<TopicPartition>,
         role: Role,
         changelogs: BTreeMap<Arc<str>, TopicPartition>,
-        (state, positions): (Option<TaskState>, Positions),
+        state: Option<TaskState>,
+        positions: Positions,
     ) -> Self {
         let mut local = Self {
             task,

@@ -428,7 +428,8 @@ impl<'a> Worker<'a> {
 
     /// Runs one turn of each task and sends the output to the producer.
     async fn process(&mut self) -> Result<()> {
-        let (now, begun) = (self.now(), Instant::now());
+        let now = self.now();
+        let begun = Instant::now();
         let turn = if let Some(ordered) = &mut self.ordered {
             let output = &mut *self.shared.output.lock().await;
             let parts =
@@ -649,7 +650,8 @@ fn output_of(application: &Application, handle: &ThreadHandle) -> Result<Output>
     let mut config = settings.producer.clone();
     config.client.client_id = format!("{}-producer", handle.name);
     if settings.exactly_once {
-        let (application, process) = (&settings.application_id, &application.process_id);
+        let process = &application.process_id;
+        let application = &settings.application_id;
         config.transactional_id = Some(format!("{application}-{process}-{}", handle.index));
     }
     Output::new(config, &application.config)

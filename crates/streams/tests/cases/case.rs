@@ -95,7 +95,7 @@ pub fn difference_with_partitions(case: &Json) -> Result<Option<String>> {
 fn config(case: &Json) -> StreamsConfig {
     let mut config = StreamsConfig::new([("application.id", "case")]);
     for (key, value) in case["configs"].as_object().into_iter().flatten() {
-        config.set(key, value.as_str().expect("a text"));
+        config.set(key, value.as_str().expect("a string"));
     }
     config.register_handler(
         "ContinueOnProductionError",

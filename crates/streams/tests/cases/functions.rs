@@ -128,7 +128,7 @@ fn apply((name, argument): Call<'_>, it: Option<Value>, scope: &Scope) -> Result
     Ok(match name {
         "is_null" => truth(it.is_none()),
         "not_null" => truth(it.is_some()),
-        "not" => truth(!*own.expect("a truth value").cast::<bool>()?),
+        "not" => truth(!*own.expect("a boolean").cast::<bool>()?),
         "or" => it.or_else(|| string(argument)),
         "or_number" => it.or(long(parse_long(argument)?)),
         "concat" => string(text(own) + &text(named())),
@@ -138,13 +138,13 @@ fn apply((name, argument): Call<'_>, it: Option<Value>, scope: &Scope) -> Result
         "gt" => truth(it.is_some() && number(own)? > parse_long(argument)?),
         "lt" => truth(it.is_some() && number(own)? < parse_long(argument)?),
         _ => match it {
-            Some(it) => apply_to_value((name, argument), &it)?,
+            Some(it) => apply_to_value(name, argument, &it)?,
             None => None,
         },
     })
 }
 
-fn apply_to_value((name, argument): (&str, &str), it: &Value) -> Result<Option<Value>> {
+fn apply_to_value(name: &str, argument: &str, it: &Value) -> Result<Option<Value>> {
     let words = text(Some(it));
     let window = || it.cast::<WindowedKey>();
     Ok(match name {

@@ -56,7 +56,7 @@ fn main() -> ExitCode {
 }
 
 fn find(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(folder).expect("a folder").flatten() {
+    for entry in std::fs::read_dir(folder).expect("a temporary directory").flatten() {
         let path = entry.path();
         if path.is_dir() {
             find(&path, files);

@@ -75,9 +75,9 @@ pub fn from_json(serde: &str, node: &Json) -> Option<Value> {
         "integer" => Value::new(node.as_i64().expect("a number") as i32),
         "long" => Value::new(node.as_i64().expect("a number")),
         "double" => Value::new(node.as_f64().expect("a number")),
-        "boolean" => Value::new(node.as_bool().expect("a truth value")),
+        "boolean" => Value::new(node.as_bool().expect("a boolean")),
         "bytes" => Value::new(from_hex(node.as_str().expect("hex"))),
-        _ => Value::new(node.as_str().expect("a text").to_owned()),
+        _ => Value::new(node.as_str().expect("a string").to_owned()),
     })
 }
 
@@ -90,7 +90,7 @@ pub fn literal(node: Option<&Json>) -> Option<Value> {
             Some(number) => Value::new(number),
             None => Value::new(number.as_f64().expect("a number")),
         }),
-        node => Some(Value::new(node.as_str().expect("a text").to_owned())),
+        node => Some(Value::new(node.as_str().expect("a string").to_owned())),
     }
 }
 

@@ -42,7 +42,7 @@ fn first_error_of_a_step_comes_out_of_build() {
 #[test]
 fn refused_settings_come_out_of_build() {
     let config = StreamsConfig::new([("application.id", "a"), ("topology.optimization", "most")]);
-    let error = StreamsBuilder::new(&config).build().err().expect("there is no such optimisation");
+    let error = StreamsBuilder::new(&config).build().err().expect("an unknown optimization");
     assert_eq!(error.kind(), ErrorKind::Config);
 }
 

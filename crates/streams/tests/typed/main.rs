@@ -73,8 +73,9 @@ fn run(steps: fn(&StreamsBuilder) -> Result<()>, topics: &[&str]) -> Result<Stri
         for record in driver.read_output(topic) {
             let key = shown(record.key.as_ref());
             let value = shown(record.value.as_ref());
-            let timestamp = record.timestamp.expect("sinks write times");
-            writeln!(text, "{topic} {key} {value} {timestamp}").expect("text takes all");
+            let timestamp = record.timestamp.expect("sink records have timestamps");
+            writeln!(text, "{topic} {key} {value} {timestamp}")
+                .expect("writing to a string cannot fail");
         }
     }
     Ok(text.trim_end().to_owned())

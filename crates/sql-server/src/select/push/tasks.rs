@@ -252,8 +252,8 @@ impl Tasks {
         while let Some(record) = pending.pop_front() {
             let Some(queues) = self.repartitions.get_mut(&record.topic) else { continue };
             let partition = partition_of(&record, i32::try_from(queues.len()).unwrap_or(i32::MAX));
-            let queue =
-                &mut queues[usize::try_from(partition).expect("a partition is not negative")];
+            let queue = &mut queues
+                [usize::try_from(partition).expect("partition numbers are non-negative")];
             let local = &mut self.tasks[queue.reader];
             local.task.add_record(InputRecord {
                 topic: Arc::clone(&record.topic),
@@ -286,7 +286,7 @@ impl LocalTask {
     /// Processes the oldest buffered record, and returns the records that it produced.
     fn process_one(&mut self) -> Result<Vec<ProducerRecord>> {
         let has_processed = self.task.process()?;
-        assert!(has_processed, "a task with records and without idle time always processes one");
+        assert!(has_processed, "a task with buffered records must make progress");
         if self.feeds_others {
             // A change that stayed in a cache would reach the other task after newer records.
             self.task.commit()?;

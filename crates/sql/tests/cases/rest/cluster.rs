@@ -66,7 +66,7 @@ impl Cluster {
     pub fn start() -> Self {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
-        let folder = TempDir::new().expect("a temporary folder");
+        let folder = TempDir::new().expect("a temporary directory");
         let data = ("log.dirs", folder.path().join("data").display().to_string());
         let settings = SETTINGS
             .map(|(key, value)| (key, value.to_owned()))

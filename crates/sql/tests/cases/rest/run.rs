@@ -242,7 +242,7 @@ impl<'c> Run<'c> {
         for query in queries {
             let expected = expected.next();
             let is_refused =
-                self.query(query, expected, ("ksql", "streamsProperties", "/query", OBJECTS))?;
+                self.query(query, expected, "ksql", "streamsProperties", "/query", OBJECTS)?;
             if is_refused {
                 return Ok(());
             }
@@ -250,11 +250,7 @@ impl<'c> Run<'c> {
         if self.case.json.get("testPullWithProtoFormat") == Some(&Json::Boolean(true)) {
             let protobuf = "application/vnd.ksql.v1+protobuf";
             for (query, expected) in queries.iter().zip(wanted("queryProto")) {
-                self.query(
-                    query,
-                    Some(expected),
-                    ("sql", "properties", "/query-stream", protobuf),
-                )?;
+                self.query(query, Some(expected), "sql", "properties", "/query-stream", protobuf)?;
             }
         }
         if let Some(expected) = self.case.json.get("expectedError") {
@@ -292,7 +288,10 @@ impl<'c> Run<'c> {
         &self,
         query: &str,
         expected: Option<&Json>,
-        (member, properties, path, accept): (&str, &str, &str, &str),
+        member: &str,
+        properties: &str,
+        path: &str,
+        accept: &str,
     ) -> Result<bool, String> {
         let deadline = Instant::now() + RESULT_TIMEOUT;
         loop {
@@ -435,7 +434,7 @@ impl<'c> Run<'c> {
                 // Records are not ordered across partitions.
                 let mut problem = "there is no record".to_owned();
                 let place = left.iter().position(|record| {
-                    let outcome = check_record(&engine, &topic, (record, wanted), (true, false));
+                    let outcome = check_record(&engine, &topic, record, wanted, true, false);
                     outcome.map_err(|error| problem = error).is_ok()
                 });
                 match place {

@@ -258,7 +258,7 @@ fn newer_members_make_the_group_agree_on_a_version() {
     let assignment = assign(&GroupedTasks::default(), &clients, &AssignmentConfig::default());
     let info = &assignment.members["new"].info;
     assert_eq!((info.version, info.common_version), (LATEST_VERSION, LATEST_VERSION));
-    let next = |used| subscription_version(used, info).expect("a valid answer");
+    let next = |used| subscription_version(used, info).expect("a valid response");
     assert_eq!(next(LATEST_VERSION + 1), LATEST_VERSION, "the newer member goes back");
     assert_eq!(next(LATEST_VERSION), LATEST_VERSION);
     assert!(
