@@ -44,7 +44,7 @@ fn failing_status(broker: &Setup) -> String {
 }
 
 fn repair(node: &Setup, broker: &Setup) {
-    fs::write(node.folder().join("keys.json"), r#"{"keys": []}"#).expect("written");
+    fs::write(node.folder().join("keys.json"), r#"{"keys": []}"#).expect("the write succeeds");
     until("the status is clean again", || status(broker).status.success().then_some(()));
 }
 

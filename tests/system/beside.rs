@@ -46,7 +46,7 @@ fn admin(setup: &Setup) -> Tools<'_> {
 /// Writes the configuration file of an embedded server.
 fn give_file(setup: &mut Setup, part: &str, lines: &str) {
     let path = setup.folder().join(format!("{part}.properties"));
-    fs::write(&path, lines).expect("written");
+    fs::write(&path, lines).expect("the write succeeds");
     setup.change(&format!("ottla.{part}.config"), path.display());
 }
 
@@ -148,10 +148,10 @@ fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
     let mut setup = secured();
     let users = setup.folder().join("users");
     let logins = setup.folder().join("logins");
-    fs::write(&users, "alice=secret\n").expect("written");
+    fs::write(&users, "alice=secret\n").expect("the write succeeds");
     let class = "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
     let context = format!("Users {{ {class} required file=\"{}\"; }};", users.display());
-    fs::write(&logins, context).expect("written");
+    fs::write(&logins, context).expect("the write succeeds");
     let http = format!(
         "authentication.method=BASIC\nauthentication.realm=Users\nauthentication.roles=**\n\
          java.security.auth.login.config={}\n",
@@ -167,7 +167,7 @@ fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
     let _node = setup.start();
     let admin = admin(&setup);
     for topic in ["orders", "salaries"] {
-        admin.create_topic(topic).expect("created");
+        admin.create_topic(topic).expect("creation succeeds");
     }
     for (kind, name) in [("prefixed", "_confluent-ksql-"), ("literal", "orders")] {
         let resources = ["--topic", name, "--group", name, "--resource-pattern-type", kind];
@@ -181,8 +181,8 @@ fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
     let stranger = std::process::Command::new("curl").args(["-s", &url]).output().expect("curl");
     assert!(String::from_utf8_lossy(&stranger.stdout).contains("40100"), "{stranger:?}");
     sql(&setup, "CREATE STREAM orders (a INT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');")
-        .expect("its own topic");
-    sql(&setup, "INSERT INTO orders VALUES (7);").expect("its own topic");
+        .expect("access to the topic is allowed");
+    sql(&setup, "INSERT INTO orders VALUES (7);").expect("access to the topic is allowed");
     let properties = sql(&setup, "SHOW PROPERTIES;").expect("shown");
     assert!(properties.contains("key.passphrase") && !properties.contains("opensesame"));
     assert!(properties.contains("http://[hidden]@"), "{properties}");
@@ -254,7 +254,7 @@ fn queries_run_with_the_node_and_nobody_has_to_ask_for_them() {
          CREATE STREAM doubled AS SELECT a * 2 AS b FROM orders;
          INSERT INTO orders VALUES (1);",
     )
-    .expect("carried out");
+    .expect("the call succeeds");
     let tools = Tools::at(&setup, setup.address().port(), "");
     until_true("a result", || end(&tools, "DOUBLED") == 1);
     node.stop();
@@ -276,12 +276,12 @@ fn queries_run_with_the_node_and_nobody_has_to_ask_for_them() {
 /// Writes a line with `console-producer`. A tab separates the key from the value.
 fn produce(setup: &Setup, topic: &str, line: &str) {
     let path = setup.folder().join("line");
-    fs::write(&path, line).expect("written");
+    fs::write(&path, line).expect("the write succeeds");
     let mut command = setup.command();
     command.args(["console-producer", "--bootstrap-server", &setup.address().to_string()]);
     command.args(["--topic", topic, "--reader-property", "parse.key=true"]);
-    let written = command.stdin(fs::File::open(path).expect("readable")).status();
-    assert!(written.expect("it starts").success());
+    let written = command.stdin(fs::File::open(path).expect("the read succeeds")).status();
+    assert!(written.expect("startup succeeds").success());
 }
 
 /// The previous release allowed requests to override any setting.
@@ -291,7 +291,7 @@ fn settings_of_earlier_statements_that_belong_to_the_server_are_skipped() {
     setup.change("ottla.sql.listener", beside(&setup, 8088));
     let node = setup.start();
     let topic = "_confluent-ksql-default__command_topic";
-    Tools::at(&setup, setup.address().port(), "").create_topic(topic).expect("created");
+    Tools::at(&setup, setup.address().port(), "").create_topic(topic).expect("creation succeeds");
     for (key, value) in [
         ("producer.sasl.jaas.config", "x s3cret"),
         ("auto.offset.reset", "earliest"),
@@ -302,7 +302,7 @@ fn settings_of_earlier_statements_that_belong_to_the_server_are_skipped() {
         );
         produce(&setup, topic, &format!("\"cluster/ksql/alter\"\t{command}\n"));
     }
-    let shown = sql(&setup, "SHOW PROPERTIES;").expect("answered");
+    let shown = sql(&setup, "SHOW PROPERTIES;").expect("the server responds");
     assert!(shown.contains("auto.offset.reset") && !shown.contains("producer.sasl"), "{shown}");
     assert!(shown.lines().any(|line| line.contains("acks")), "{shown}");
     let output = node.stop().output;
@@ -312,7 +312,7 @@ fn settings_of_earlier_statements_that_belong_to_the_server_are_skipped() {
 
 #[test]
 fn cluster_to_try_things_out_has_sql_and_schemas() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("temp dir is created");
     if !run_apart("ip link set lo up", folder.path()).status.success() {
         println!("skipped: this system allows no namespaces");
         return;

@@ -38,7 +38,10 @@ fn a_consumer_whose_output_is_blocked_stays_in_its_group() {
     let mut client = Client::to(node.address);
     client.create_topic("lines", 1, &[]);
     let line = "x".repeat(1000);
-    client.produce("lines", &vec![line.as_bytes(); 500]).expect("answered").expect("written");
+    client
+        .produce("lines", &vec![line.as_bytes(); 500])
+        .expect("the server responds")
+        .expect("the write succeeds");
     let tools = Tools::at(&setup, setup.address().port(), "");
     let is = |group: &str, state: &str| {
         tools

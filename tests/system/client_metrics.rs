@@ -28,21 +28,21 @@ fn producer(runtime: &Runtime, node: &Node) -> Producer {
     let _inside = runtime.enter();
     let mut config = ProducerConfig::new(&node.address.to_string());
     config.client.client_id = "writer".to_owned();
-    Producer::new(config).expect("valid")
+    Producer::new(config).expect("the config is valid")
 }
 
 fn produce(runtime: &Runtime, producer: &Producer, count: usize) {
     runtime.block_on(async {
         for _ in 0..count {
             let delivery = producer.send(ProducerRecord::new("measured", "x")).await;
-            delivery.expect("queued").await.expect("written");
+            delivery.expect("the write is accepted").await.expect("the write succeeds");
         }
     });
 }
 
 fn page(address: SocketAddr) -> String {
-    let mut stream = TcpStream::connect(address).expect("it listens");
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").expect("sent");
+    let mut stream = TcpStream::connect(address).expect("the server is listening");
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").expect("the send succeeds");
     std::io::read_to_string(stream).expect("a page")
 }
 
@@ -52,7 +52,7 @@ fn clients_are_on_the_page_until_they_close_and_again_after_a_crash() {
     let address = SocketAddr::new((*setup.address().ip()).into(), 9464);
     let setup = setup.set("ottla.http.listener", address);
     let node = start(&setup);
-    let runtime = Runtime::new().expect("threads");
+    let runtime = Runtime::new().expect("the runtime starts");
     let shows = |line: String| until_true(&line, || page(address).contains(&line));
     let producer = producer(&runtime, &node);
     let id = runtime.block_on(producer.client_instance_id(WAIT_TIMEOUT)).expect("an id");
@@ -70,13 +70,14 @@ fn clients_are_on_the_page_until_they_close_and_again_after_a_crash() {
             ("auto.offset.reset", "earliest"),
             ("fetch.max.wait.ms", "50"),
         ]);
-        let mut consumer = Consumer::new(config.expect("valid")).expect("valid");
+        let mut consumer =
+            Consumer::new(config.expect("the config is valid")).expect("the input is valid");
         let partitions = consumer.partitions_of("measured").await.expect("a topic");
         consumer.assign(&partitions).await.expect("not subscribed");
         for _ in 0..6 {
             consumer.recv().await.expect("a record");
         }
-        consumer.poll(Duration::ZERO).await.expect("no more");
+        consumer.poll(Duration::ZERO).await.expect("the poll succeeds");
         let id = consumer.client_instance_id(WAIT_TIMEOUT).await.expect("an id");
         (consumer, id)
     });
@@ -84,7 +85,7 @@ fn clients_are_on_the_page_until_they_close_and_again_after_a_crash() {
     shows(format!("kafka_client_consumer_fetch_manager_records_consumed_total{{{reader}}} 6\n"));
     shows(format!("kafka_client_consumer_coordinator_assigned_partitions{{{reader}}} 1\n"));
     shows(format!("kafka_client_consumer_node_request_latency_avg{{{reader},node_id=\"node-"));
-    runtime.block_on(consumer.close(WAIT_TIMEOUT)).expect("closed");
+    runtime.block_on(consumer.close(WAIT_TIMEOUT)).expect("close succeeds");
     until_true("the consumer is gone", || !page(address).contains(&reader));
 
     node.kill();
@@ -115,12 +116,12 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
     let address = SocketAddr::new((*setup.address().ip()).into(), 4318);
     let setup = setup.set(ENDPOINT, format!("http://{address}"));
     let node = start(&setup);
-    let runtime = Runtime::new().expect("threads");
+    let runtime = Runtime::new().expect("the runtime starts");
     let producer = producer(&runtime, &node);
     let id = runtime.block_on(producer.client_instance_id(WAIT_TIMEOUT)).expect("an id");
     node.says("is not accepting client metrics");
     produce(&runtime, &producer, 1);
-    runtime.block_on(producer.close(WAIT_TIMEOUT)).expect("closed");
+    runtime.block_on(producer.close(WAIT_TIMEOUT)).expect("close succeeds");
 
     let collector = TcpListener::bind(address).expect("the test's own address");
     collector.set_nonblocking(true).expect("a socket");
@@ -134,7 +135,7 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
     }
     // The collector has not answered yet.
     produce(&runtime, &self::producer(&runtime, &node), 1);
-    stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").expect("sent");
+    stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").expect("the send succeeds");
     node.says("is accepting client metrics again");
     node.stop();
 }
@@ -143,7 +144,7 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
 fn node_without_an_exporter_does_not_serve_the_apis_and_an_invalid_one_is_refused() {
     let setup = Setup::new();
     let node = start(&setup);
-    let runtime = Runtime::new().expect("threads");
+    let runtime = Runtime::new().expect("the runtime starts");
     let refused = runtime.block_on(producer(&runtime, &node).client_instance_id(WAIT_TIMEOUT));
     assert_eq!(refused.expect_err("not listed").kind(), ErrorKind::Unsupported);
     let request = GetTelemetrySubscriptionsRequest::default();

@@ -23,7 +23,7 @@ const TOPIC: &str = "replicated";
 #[test]
 fn nodes_stop_in_turn_and_come_back() {
     let mut cluster = Cluster::start(3, Voters::Configured, QUICK);
-    cluster.client(2).create_replicated(TOPIC, (3, 3), &[("min.insync.replicas", "2")]);
+    cluster.client(2).create_replicated(TOPIC, 3, 3, &[("min.insync.replicas", "2")]);
     for id in 1..=3 {
         cluster.stop(id);
         // The stopped node has handed over all leadership.
@@ -31,7 +31,7 @@ fn nodes_stop_in_turn_and_come_back() {
             assert_ne!(cluster.leader(TOPIC, partition), id);
         }
         assert_ne!(cluster.active_controller(), id);
-        cluster.client(id % 3 + 1).create_replicated(&format!("after-{id}"), (1, 2), &[]);
+        cluster.client(id % 3 + 1).create_replicated(&format!("after-{id}"), 1, 2, &[]);
         cluster.restart(id);
         cluster.in_sync(TOPIC, 0, 3);
     }
@@ -40,14 +40,14 @@ fn nodes_stop_in_turn_and_come_back() {
 #[test]
 fn replicas_move_no_faster_than_their_throttle() {
     let cluster = Cluster::start(3, Voters::Configured, "");
-    cluster.client(1).create_replicated("moved", (1, 2), &[]);
+    cluster.client(1).create_replicated("moved", 1, 2, &[]);
     let before = until("the topic is known", || cluster.partition("moved", 0)).replica_nodes;
     let new = (1..=3).find(|id| !before.contains(id)).expect("two of three have a replica");
     let mut client = cluster.client(cluster.leader("moved", 0));
     let value = vec![7; 100_000];
     for _ in 0..30 {
         until("a record is written", || {
-            client.produce("moved", &[&value]).expect("an answer").ok()
+            client.produce("moved", &[&value]).expect("the server responds").ok()
         });
     }
     let folder = Setup::new();
@@ -56,7 +56,7 @@ fn replicas_move_no_faster_than_their_throttle() {
     let text = format!(
         r#"{{"version":1,"partitions":[{{"topic":"moved","partition":0,"replicas":{replicas:?}}}]}}"#
     );
-    std::fs::write(&moves, text).expect("written");
+    std::fs::write(&moves, text).expect("the write succeeds");
     let moves = moves.display().to_string();
     let reassign = |arguments: &[&str]| {
         let named = ["--reassignment-json-file", &moves];
@@ -79,7 +79,7 @@ fn replicas_move_no_faster_than_their_throttle() {
 #[test]
 fn node_that_waits_for_its_controllers_ends_with_the_first_signal() {
     let mut cluster = Cluster::start(3, Voters::Configured, QUICK);
-    cluster.client(2).create_replicated(TOPIC, (3, 3), &[]);
+    cluster.client(2).create_replicated(TOPIC, 3, 3, &[]);
     cluster.stop(3);
     cluster.kill(1);
     cluster.kill(2);
@@ -89,7 +89,7 @@ fn node_that_waits_for_its_controllers_ends_with_the_first_signal() {
     assert!(left.is_some());
     let node = setup.spawn();
     node.says("waiting for ");
-    assert_eq!(marker(), None, "a crash would be one");
+    assert_eq!(marker(), None, "the marker is removed during startup");
     let begun = Instant::now();
     node.stop();
     assert!(begun.elapsed() < Duration::from_secs(10), "it took {:?}", begun.elapsed());
@@ -121,13 +121,17 @@ fn controller_and_broker_run_apart() {
     let mut client = Client::to(served.address);
     client.create_topic("apart", 1, &[]);
     // The broker learns about the topic slightly later than the client does.
-    until("a record is written", || client.produce("apart", &[b"one"]).expect("an answer").ok());
+    until("a record is written", || {
+        client.produce("apart", &[b"one"]).expect("the server responds").ok()
+    });
     // Apache Kafka's brokers create the internal group and transaction topics this way.
     Client::to(meeting_point.parse().expect("an address")).create_topic("direct", 1, &[]);
-    until("a record is written", || client.produce("direct", &[b"one"]).expect("an answer").ok());
+    until("a record is written", || {
+        client.produce("direct", &[b"one"]).expect("the server responds").ok()
+    });
     // Producing needs no controller, but a metadata change waits for one.
     first.kill();
-    client.produce("apart", &[b"two"]).expect("an answer").expect("written");
+    client.produce("apart", &[b"two"]).expect("the server responds").expect("the write succeeds");
     let first = controller.start();
     client.create_topic("later", 1, &[]);
     assert_eq!(client.read_all("apart"), ["one", "two"]);
@@ -139,7 +143,7 @@ fn controller_and_broker_run_apart() {
 #[test]
 fn offsets_of_a_transaction_are_refused_by_those_who_do_not_coordinate_the_group() {
     let cluster = Cluster::start(3, Voters::Configured, QUICK);
-    cluster.client(1).create_replicated(TOPIC, (1, 3), &[]);
+    cluster.client(1).create_replicated(TOPIC, 1, 3, &[]);
     let identify = InitProducerIdRequest {
         transactional_id: Some("copier".to_owned()),
         transaction_timeout_ms: 60_000,
@@ -154,7 +158,8 @@ fn offsets_of_a_transaction_are_refused_by_those_who_do_not_coordinate_the_group
         });
     }
     let producer = until("a producer id", || {
-        let answers = (1..=3).map(|id| cluster.client(id).call(&identify, 4).expect("an answer"));
+        let answers =
+            (1..=3).map(|id| cluster.client(id).call(&identify, 4).expect("the server responds"));
         answers.into_iter().find(|answer| answer.error_code == 0)
     });
     let commit = TxnOffsetCommitRequest {
@@ -173,7 +178,7 @@ fn offsets_of_a_transaction_are_refused_by_those_who_do_not_coordinate_the_group
     until("the coordinator takes the offsets", || {
         let mut codes: Vec<i16> = (1..=3)
             .map(|id| {
-                let answer = cluster.client(id).call(&commit, 5).expect("an answer");
+                let answer = cluster.client(id).call(&commit, 5).expect("the server responds");
                 answer.topics[0].partitions[0].error_code
             })
             .collect();

@@ -18,7 +18,7 @@ pub(crate) fn run(program: impl AsRef<Path>, line: &str) -> Output {
 }
 
 pub(crate) fn text(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).expect("text")
+    String::from_utf8(bytes.to_vec()).expect("valid text")
 }
 
 #[test]
@@ -113,11 +113,11 @@ fn records_that_are_not_written_fail_the_console_producer() {
     Client::to(node.address).create_topic("short", 1, &[("max.message.bytes", "100")]);
     let lines = setup.folder().join("lines");
     let code = |text: &str, tools: &str| {
-        std::fs::write(&lines, text).expect("a writable folder");
+        std::fs::write(&lines, text).expect("the directory is writable");
         let mut command = Command::new(OTTLA);
         let address = node.address.to_string();
         command.args(["console-producer", "--bootstrap-server", &address, "--topic", "short"]);
-        command.env("OTTLA_TOOLS", tools).stdin(File::open(&lines).expect("written"));
+        command.env("OTTLA_TOOLS", tools).stdin(File::open(&lines).expect("the write succeeds"));
         command.output().expect("ottla can be started").status.code()
     };
     let long = format!("short\n{}\nshort\n", "long".repeat(100));
@@ -128,7 +128,7 @@ fn records_that_are_not_written_fail_the_console_producer() {
 
 #[test]
 fn links_with_the_names_of_apaches_scripts_behave_as_those() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("temp dir is created");
     for name in ["kafka-topics", "kafka-topics.sh"] {
         let link = folder.path().join(name);
         symlink(OTTLA, &link).expect("a link");
@@ -143,14 +143,14 @@ fn links_with_the_names_of_apaches_scripts_behave_as_those() {
 
 #[test]
 fn json_mistakes_are_located() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("temp dir is created");
     let path = folder.path().join("delete.json");
     let line = format!("delete-records --offset-json-file {}", path.display());
     std::fs::write(
         &path,
         "{\"partitions\":[\n{\"topic\":\"a\",\"partition\":\"0\",\"offset\":1}]}",
     )
-    .expect("written");
+    .expect("the write succeeds");
     let err = text(&run(OTTLA, &line).stderr);
     assert!(err.contains("delete.json, line 2, column"), "{err}");
     assert!(err.contains("partitions[0].partition: "), "{err}");

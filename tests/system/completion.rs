@@ -45,7 +45,8 @@ fn bash_completes_topics_and_quotes_groups() {
         tools.run("consumer-groups", &[&reset[..], &["--group", group]].concat()).expect("a group");
     }
     let file = setup.folder().join("named.properties");
-    std::fs::write(&file, format!("bootstrap.servers={}", node.address)).expect("written");
+    std::fs::write(&file, format!("bootstrap.servers={}", node.address))
+        .expect("the write succeeds");
     let server = format!("--bootstrap-server {}", node.address);
     let orders = &["order-lines", "orders"][..];
     for (line, expected) in [
@@ -70,7 +71,9 @@ fn bash_completes_topics_and_quotes_groups() {
 #[test]
 fn brokers_that_do_not_answer_leave_completion_silent_and_quick() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    for address in [silent.local_addr().expect("bound"), Setup::new().address().into()] {
+    for address in
+        [silent.local_addr().expect("the socket is bound"), Setup::new().address().into()]
+    {
         until("an attempt within a second", || {
             let begun = Instant::now();
             assert_eq!(

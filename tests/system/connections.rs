@@ -19,7 +19,7 @@ use crate::harness::wait::{WAIT_TIMEOUT, until_true};
 pub fn from(source: Ipv4Addr, address: SocketAddr) -> Client {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
     socket.bind(&SocketAddr::from((source, 0)).into()).expect("a loopback address");
-    socket.connect(&address.into()).expect("taken");
+    socket.connect(&address.into()).expect("connect succeeds");
     let mut client = Client::to(address);
     client.stream = socket.into();
     client.stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
@@ -41,21 +41,21 @@ fn two_thousand_connections_are_all_served() {
     let mut clients: Vec<Client> = (0..COUNT).map(|_| Client::to(node.address)).collect();
     for round in 0..2 {
         for client in &mut clients {
-            client.send(&ApiVersionsRequest::default(), 0).expect("sent");
+            client.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
         }
         for client in &mut clients {
-            client.receive::<ApiVersionsRequest>(0).expect("answered");
+            client.receive::<ApiVersionsRequest>(0).expect("the server responds");
         }
-        assert_eq!(first.produce("shared", &[b"value"]).expect("served"), Ok(round));
+        assert_eq!(first.produce("shared", &[b"value"]).expect("the server responds"), Ok(round));
     }
     for (number, client) in clients.iter_mut().enumerate() {
-        let offset = client.produce("shared", &[b"value"]).expect("served");
+        let offset = client.produce("shared", &[b"value"]).expect("the server responds");
         assert_eq!(offset, Ok(2 + number as i64));
     }
     let grown = node.memory().saturating_sub(before);
     assert!(grown < 20_000 * COUNT as u64, "{grown} bytes for {COUNT} idle connections");
     drop(clients);
-    until_true("connections are given back", || node.descriptors() < 100);
+    until_true("connections are closed", || node.descriptors() < 100);
     assert!(first.is_answered());
     node.stop();
 }
@@ -66,10 +66,10 @@ fn an_answer_does_not_wait_for_a_request_that_has_only_begun() {
     let node = setup.start();
     let mut client = Client::to(node.address);
     let first = framed(&ApiVersionsRequest::default(), 0, 0);
-    client.stream.write_all(&[&first, &first[..5]].concat()).expect("sent");
+    client.stream.write_all(&[&first, &first[..5]].concat()).expect("the send succeeds");
     client.receive_frame().expect("answered before the rest of the second is there");
-    client.stream.write_all(&first[5..]).expect("sent");
-    client.receive_frame().expect("answered");
+    client.stream.write_all(&first[5..]).expect("the send succeeds");
+    client.receive_frame().expect("the server responds");
     node.stop();
 }
 
@@ -81,7 +81,7 @@ fn over_max_connections_new_ones_wait_for_room() {
     assert!(clients.iter_mut().all(Client::is_answered));
     // The kernel accepts the connection, but the node does not read from it.
     let mut waiting = Client::to(node.address);
-    waiting.send(&ApiVersionsRequest::default(), 0).expect("sent");
+    waiting.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
     waiting.stream.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
     assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "answered over the limit");
     assert!(clients.iter_mut().all(Client::is_answered), "those within the limit are served");
@@ -101,14 +101,14 @@ fn over_max_connections_per_ip_a_connection_is_closed_at_once() {
     let mut clients: Vec<Client> = (0..3).map(|_| Client::to(node.address)).collect();
     assert!(clients.iter_mut().all(Client::is_answered));
     let mut refused = Client::to(node.address);
-    assert!(refused.read_to_end().expect("closed").is_empty());
+    assert!(refused.read_to_end().expect("the connection closes").is_empty());
     // Each IP address has a separate limit.
     clients.pop();
-    until_true("the place is given back", || Client::to(node.address).is_answered());
+    until_true("the connection slot is released", || Client::to(node.address).is_answered());
     let mut other = from(favoured, node.address);
     assert!(other.is_answered());
     let mut second = from(favoured, node.address);
-    assert!(second.read_to_end().expect("closed").is_empty());
+    assert!(second.read_to_end().expect("the connection closes").is_empty());
     assert!(other.is_answered());
     node.stop();
 }
@@ -132,12 +132,12 @@ fn limits_change_while_the_node_runs() {
         }],
         ..IncrementalAlterConfigsRequest::default()
     };
-    let answer = client.call(&request, 1).expect("an answer");
+    let answer = client.call(&request, 1).expect("the server responds");
     let answer = &answer.responses[0];
     assert_eq!(answer.error_code, 0, "{:?}", answer.error_message);
     let mut second = Client::to(node.address);
     assert!(second.is_answered());
-    assert!(Client::to(node.address).read_to_end().expect("closed").is_empty());
+    assert!(Client::to(node.address).read_to_end().expect("the connection closes").is_empty());
     assert!(client.is_answered() && second.is_answered());
     assert!(matches!(node.address.ip(), IpAddr::V4(_)));
     node.stop();
@@ -162,14 +162,16 @@ fn requests_in_flight_share_syncs_and_are_answered_in_order() {
         for number in 0..COUNT {
             let value = number.to_string();
             let request = produce_request(topic(number), batch(&[value.as_bytes()]));
-            sending.write_all(&framed(&request, 8, number)).expect("sent");
+            sending.write_all(&framed(&request, 8, number)).expect("the send succeeds");
         }
         // Any other request waits until the produce responses have been sent.
-        sending.write_all(&framed(&ApiVersionsRequest::default(), 0, COUNT)).expect("sent");
+        sending
+            .write_all(&framed(&ApiVersionsRequest::default(), 0, COUNT))
+            .expect("the send succeeds");
     });
     let mut offsets = std::collections::BTreeMap::from([("other", 0), ("in-flight", 0)]);
     for number in 0..COUNT {
-        let mut frame = client.receive_frame().expect("an answer");
+        let mut frame = client.receive_frame().expect("the server responds");
         assert_eq!(frame.split_to(4)[..], number.to_be_bytes(), "not in order");
         let answer = response::<ProduceRequest>(&frame, 8);
         let partition = &answer.responses[0].partition_responses[0];
@@ -177,9 +179,9 @@ fn requests_in_flight_share_syncs_and_are_answered_in_order() {
         assert_eq!((partition.error_code, partition.base_offset), (0, *next), "{number}");
         *next += 1;
     }
-    let last = client.receive_frame().expect("an answer");
+    let last = client.receive_frame().expect("the server responds");
     assert_eq!(last[..4], COUNT.to_be_bytes());
-    sender.join().expect("no panic");
+    sender.join().expect("no thread panicked");
     let commits = metric(metrics, "ottla_log_journal_commits_total");
     let journaled = offsets["in-flight"] as f64;
     assert!(commits < 0.8 * journaled, "{commits} commits for {journaled} requests");
@@ -193,8 +195,10 @@ fn response<R: ottla_wire::api::Request>(body: &bytes::Bytes, version: i16) -> R
 
 /// Returns the sum of a metric's values.
 fn metric(address: SocketAddr, name: &str) -> f64 {
-    let mut stream = TcpStream::connect(address).expect("it listens");
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nConnection: close\r\n\r\n").expect("sent");
+    let mut stream = TcpStream::connect(address).expect("the server is listening");
+    stream
+        .write_all(b"GET /metrics HTTP/1.1\r\nConnection: close\r\n\r\n")
+        .expect("the send succeeds");
     let mut page = String::new();
     stream.read_to_string(&mut page).expect("a page");
     let lines = page.lines().filter(|line| line.starts_with(name));

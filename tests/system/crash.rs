@@ -96,27 +96,28 @@ fn an_idempotent_producer_loses_and_doubles_nothing() {
     ]);
     let values: Vec<Bytes> =
         (0..COUNT).map(|number| format!("{number} {}", "y".repeat(number % 200)).into()).collect();
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let node = runtime.block_on(async {
-        let config = ProducerConfig::from_properties(&properties).expect("good properties").config;
-        let producer = Producer::new(config).expect("a producer");
+        let config =
+            ProducerConfig::from_properties(&properties).expect("the config is valid").config;
+        let producer = Producer::new(config).expect("the config is valid");
         let mut node = Some(node);
         let mut deliveries = Vec::new();
         for (number, value) in values.iter().enumerate() {
             if number % (COUNT / 4) == COUNT / 8 {
-                node.take().expect("it runs").kill();
+                node.take().expect("it is running").kill();
                 node = Some(setup.start());
             }
             let record = ProducerRecord::new("exactly", value.clone());
-            deliveries.push(producer.send(record).await.expect("room"));
+            deliveries.push(producer.send(record).await.expect("the record is queued"));
         }
         for (number, delivery) in deliveries.into_iter().enumerate() {
-            let written = delivery.await.expect("written");
+            let written = delivery.await.expect("the write succeeds");
             // A duplicate may be acknowledged without the original's offset.
             assert!([-1, number as i64].contains(&written.offset), "{number}: {written:?}");
         }
-        producer.close(Duration::from_secs(30)).await.expect("closed");
-        node.expect("it runs")
+        producer.close(Duration::from_secs(30)).await.expect("close succeeds");
+        node.expect("it is running")
     });
     assert!(Client::to(node.address).read_all("exactly") == values, "not what was sent");
     node.kill();

@@ -56,7 +56,9 @@ fn tokens_that_one_node_makes_are_known_on_all() {
         let credential = format!("SCRAM-SHA-256=[iterations=4096,password={user}-secret]");
         let entity = ["--alter", "--entity-type", "users", "--entity-name", user, "--add-config"];
         let arguments = [&entity[..], &[&credential]].concat();
-        Tools::at(cluster.setup(first), 9092, "").run("configs", &arguments).expect("changed");
+        Tools::at(cluster.setup(first), 9092, "")
+            .run("configs", &arguments)
+            .expect("the change succeeds");
         for id in 1..=3 {
             let user = login(&cluster, id, user, &format!("{user}-secret"), "");
             until_true("the user can log in everywhere", || may_enter(&user));
@@ -76,14 +78,17 @@ fn tokens_that_one_node_makes_are_known_on_all() {
     until("its renewer sees it", || {
         bob.run("delegation-tokens", &["--describe"]).ok().filter(|seen| seen.contains(&id))
     });
-    let refused = delegated[0].run("delegation-tokens", &wish).expect_err("a token makes none");
+    let refused =
+        delegated[0].run("delegation-tokens", &wish).expect_err("a token cannot create tokens");
     assert!(
         refused.contains("DelegationTokenDisabled") || refused.contains("not allowed"),
         "{refused}"
     );
-    change(&bob, &hmac, ["--renew", "--renew-time-period", "3600000"]).expect("a renewer may");
+    change(&bob, &hmac, ["--renew", "--renew-time-period", "3600000"])
+        .expect("a renewer can renew the token");
     change(&alice, "eA==", ["--renew", "--renew-time-period", "-1"]).expect_err("no such token");
-    change(&alice, &hmac, ["--expire", "--expiry-time-period", "1"]).expect("the owner may");
+    change(&alice, &hmac, ["--expire", "--expiry-time-period", "1"])
+        .expect("the owner can expire the token");
     for client in &delegated {
         until_true("the token has expired everywhere", || !may_enter(client));
     }

@@ -32,9 +32,15 @@ impl Spoiled {
         let value = |number| Bytes::from(format!("{number} {}", "z".repeat(8_000)));
         let values: Vec<Bytes> = (0..COUNT).map(value).collect();
         for value in &values {
-            client.produce("spoiled", &[value]).expect("an answer").expect("written");
+            client
+                .produce("spoiled", &[value])
+                .expect("the server responds")
+                .expect("the write succeeds");
         }
-        client.produce("whole", &[b"untouched"]).expect("an answer").expect("written");
+        client
+            .produce("whole", &[b"untouched"])
+            .expect("the server responds")
+            .expect("the write succeeds");
         if in_order {
             drop(node.stop())
         } else {
@@ -62,7 +68,7 @@ impl Spoiled {
         let mut client = Client::to(node.address);
         assert_eq!(client.read_all("whole"), ["untouched"]);
         assert!(client.read_all("spoiled") == self.values[..count], "not the first {count}");
-        let next = client.produce("spoiled", &[b"next"]).expect("an answer");
+        let next = client.produce("spoiled", &[b"next"]).expect("the server responds");
         assert_eq!(next, Ok(count as i64));
         assert!(!node.output().contains("panicked"), "{}", node.output());
         node
@@ -89,7 +95,7 @@ impl Spoiled {
 }
 
 fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).expect("a folder");
+    let entries = fs::read_dir(folder).expect("the directory exists");
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.expect("an entry").path()).collect();
     paths.retain(|path| path.to_string_lossy().ends_with(ending));
     paths.sort();
@@ -158,7 +164,7 @@ fn garbage_after_the_last_batch_goes() {
         .open(&last)
         .expect("a file")
         .set_len(length + 100_000)
-        .expect("cut");
+        .expect("the file is resized");
     spoiled.restarts_without_the_next(COUNT).kill();
 }
 
@@ -174,11 +180,11 @@ fn indexes_and_snapshots_of_any_kind_are_rebuilt() {
                 match number % 4 {
                     0 => {
                         let count = 96 + random.below(4_000);
-                        fs::write(path, random.bytes(count)).expect("written");
+                        fs::write(path, random.bytes(count)).expect("the write succeeds");
                     }
                     1 => truncate_by(path, 5),
-                    2 => fs::write(path, []).expect("written"),
-                    _ => fs::remove_file(path).expect("removed"),
+                    2 => fs::write(path, []).expect("the write succeeds"),
+                    _ => fs::remove_file(path).expect("the removal succeeds"),
                 }
             }
         }
@@ -192,19 +198,21 @@ fn checkpoints_of_any_kind_are_done_without() {
     for in_order in [false, true] {
         let spoiled = Spoiled::written(in_order);
         let noise = random.bytes(300);
-        fs::write(spoiled.folder().join("leader-epoch-checkpoint"), &noise).expect("written");
+        fs::write(spoiled.folder().join("leader-epoch-checkpoint"), &noise)
+            .expect("the write succeeds");
         for name in [
             "recovery-point-offset-checkpoint",
             "replication-offset-checkpoint",
             "log-start-offset-checkpoint",
         ] {
-            fs::write(spoiled.setup.data.join(name), &noise).expect("written");
+            fs::write(spoiled.setup.data.join(name), &noise).expect("the write succeeds");
         }
         spoiled.restarts_with(COUNT).stop();
         // Stale checkpoints, as on a disk that lost its last writes.
         fs::write(spoiled.setup.data.join("recovery-point-offset-checkpoint"), "0\n0\n")
-            .expect("written");
-        fs::write(spoiled.setup.data.join("replication-offset-checkpoint"), "").expect("written");
+            .expect("the write succeeds");
+        fs::write(spoiled.setup.data.join("replication-offset-checkpoint"), "")
+            .expect("the write succeeds");
         let node = spoiled.setup.start();
         assert_eq!(Client::to(node.address).end_offset("spoiled"), COUNT as i64 + 1);
         node.stop();
@@ -216,7 +224,7 @@ fn checkpoints_of_any_kind_are_done_without() {
 #[test]
 fn damage_beyond_repair_is_reported() {
     let spoiled = Spoiled::written(true);
-    fs::write(spoiled.folder().join("partition.metadata"), "noise").expect("written");
+    fs::write(spoiled.folder().join("partition.metadata"), "noise").expect("the write succeeds");
     let node = spoiled.setup.start();
     let mut client = Client::to(node.address);
     assert_eq!(client.read_all("whole"), ["untouched"]);
@@ -227,7 +235,7 @@ fn damage_beyond_repair_is_reported() {
 
     let spoiled = Spoiled::written(true);
     let metadata = spoiled.setup.data.join("__cluster_metadata-0");
-    fs::write(metadata.join("quorum-state"), "noise").expect("written");
+    fs::write(metadata.join("quorum-state"), "noise").expect("the write succeeds");
     let ended = spoiled.setup.fail();
     for text in ["error: ", "quorum-state", "hint: "] {
         assert!(ended.output.contains(text), "no {text:?} in {}", ended.output);
@@ -259,7 +267,7 @@ fn a_metadata_log_that_is_broken_in_the_middle_costs_no_records() {
     let metadata = spoiled.setup.data.join("__cluster_metadata-0");
     let log = files(&metadata, ".log").pop().expect("a log");
     let mut bytes = Vec::new();
-    fs::File::open(&log).expect("a file").read_to_end(&mut bytes).expect("readable");
+    fs::File::open(&log).expect("a file").read_to_end(&mut bytes).expect("the read succeeds");
     let name = b"spoiled";
     let at = bytes.windows(name.len()).position(|window| window == name).expect("its name");
     overwrite(&log, at as u64, b"SPOILED");
@@ -282,7 +290,7 @@ fn a_metadata_log_that_is_broken_in_the_middle_costs_no_records() {
 
 fn walk(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("a folder") {
+    for entry in fs::read_dir(folder).expect("the directory exists") {
         let path = entry.expect("an entry").path();
         if path.is_dir() { found.extend(walk(&path)) } else { found.push(path) }
     }

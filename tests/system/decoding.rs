@@ -37,7 +37,8 @@ fn compressed(value_sizes: &[usize]) -> Bytes {
 }
 
 fn produce(client: &mut Client, topic: &str, batch: &Bytes) -> ErrorCode {
-    let response = client.call(&produce_request(topic, batch.clone()), 9).expect("a response");
+    let response =
+        client.call(&produce_request(topic, batch.clone()), 9).expect("the server responds");
     ErrorCode::from_code(response.responses[0].partition_responses[0].error_code)
 }
 
@@ -74,7 +75,7 @@ fn large_batch_is_compacted_and_recovered() {
         [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("segment.ms", "1")];
     let mut client = write_large_batch(&node, &configs);
     let first_batch = |client: &mut Client| {
-        let response = client.call(&fetch_request("large", 0, 0), 12).expect("a response");
+        let response = client.call(&fetch_request("large", 0, 0), 12).expect("the server responds");
         let records = response.responses[0].partitions[0].records.as_ref()?.bytes()?.clone();
         Some(Batches::new(records).next()?.expect("a whole batch"))
     };

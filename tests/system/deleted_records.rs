@@ -9,12 +9,12 @@ const TOPIC: &str = "cut";
 
 /// Creates a topic that is replicated to all nodes, and writes these records.
 fn topic(cluster: &Cluster, values: &[&str]) {
-    cluster.client(1).create_replicated(TOPIC, (1, 3), &[]);
+    cluster.client(1).create_replicated(TOPIC, 1, 3, &[]);
     cluster.in_sync(TOPIC, 0, 3);
     let mut client = cluster.client(cluster.leader(TOPIC, 0));
     for value in values {
         until("a record is written", || {
-            client.produce(TOPIC, &[value.as_bytes()]).expect("an answer").ok()
+            client.produce(TOPIC, &[value.as_bytes()]).expect("the server responds").ok()
         });
     }
 }
@@ -35,10 +35,14 @@ fn deleted_records_stay_deleted_after_all_nodes_were_killed() {
     assert_ne!(leader, former);
     let mut client = cluster.client(leader);
     let left = until("committed records are read", || {
-        client.fetch(TOPIC, 2).expect("an answer").ok().filter(|values| !values.is_empty())
+        client
+            .fetch(TOPIC, 2)
+            .expect("the server responds")
+            .ok()
+            .filter(|values| !values.is_empty())
     });
     assert_eq!(left, ["three"]);
-    let before = client.fetch(TOPIC, 1).expect("an answer");
+    let before = client.fetch(TOPIC, 1).expect("the server responds");
     assert_eq!(before, Err(ErrorCode::OffsetOutOfRange.code()));
 }
 
@@ -54,6 +58,6 @@ fn records_are_deleted_while_a_replica_is_down() {
     cluster.restart(down);
     cluster.in_sync(TOPIC, 0, 3);
     cluster.client(leader).delete_records(TOPIC, 3);
-    let before = cluster.client(leader).fetch(TOPIC, 2).expect("an answer");
+    let before = cluster.client(leader).fetch(TOPIC, 2).expect("the server responds");
     assert_eq!(before, Err(ErrorCode::OffsetOutOfRange.code()));
 }

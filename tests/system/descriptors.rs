@@ -40,7 +40,11 @@ fn connections_leave_descriptors_for_the_logs() {
     // Existing connections keep working, even for requests that create files.
     client.create_topic("during", 2, &[]);
     for topic in ["before", "during"] {
-        assert_eq!(client.produce(topic, &[b"value"]).expect("served"), Ok(0), "{topic}");
+        assert_eq!(
+            client.produce(topic, &[b"value"]).expect("the server responds"),
+            Ok(0),
+            "{topic}"
+        );
         assert_eq!(client.read_all(topic), ["value"]);
     }
     let complaints = node.output().matches("cannot accept a connection").count();
@@ -61,7 +65,10 @@ fn more_partitions_than_descriptors() {
     let topics: Vec<String> = (0..60).map(|number| format!("topic-{number}")).collect();
     for topic in &topics {
         client.create_topic(topic, 1, &[]);
-        client.produce(topic, &[topic.as_bytes()]).expect("an answer").expect("written");
+        client
+            .produce(topic, &[topic.as_bytes()])
+            .expect("the server responds")
+            .expect("the write succeeds");
     }
     let ended = node.stop();
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
@@ -86,7 +93,7 @@ fn fetch_of_more_partitions_than_descriptors() {
         let mut request = produce_request("wide", batch(&[b"value"]));
         request.topic_data[0].partition_data[0].index = index;
         until_true("the record is written", || {
-            let response = client.call(&request, 12).expect("a response");
+            let response = client.call(&request, 12).expect("the server responds");
             response.responses[0].partition_responses[0].error_code == 0
         });
     }
@@ -98,7 +105,7 @@ fn fetch_of_more_partitions_than_descriptors() {
         let partitions =
             unread.iter().map(|&partition| FetchPartition { partition, ..template.clone() });
         request.topics[0].partitions = partitions.collect();
-        let response = client.call(&request, 12).expect("a response");
+        let response = client.call(&request, 12).expect("the server responds");
         let unread_before = unread.len();
         for partition in &response.responses[0].partitions {
             assert_eq!(partition.error_code, 0, "partition {}", partition.partition_index);
@@ -133,7 +140,7 @@ fn multiply_segments(folder: &Path, segments: usize) {
     let mut batch = fs::read(first).expect("a segment");
     for offset in 1..segments {
         batch[..8].copy_from_slice(&(offset as i64).to_be_bytes());
-        fs::write(file(folder, offset, "log"), &batch).expect("room");
+        fs::write(file(folder, offset, "log"), &batch).expect("the write is accepted");
         fs::hard_link(&index, file(folder, offset, "index")).expect("a free name");
         fs::hard_link(&times, file(folder, offset, "timeindex")).expect("a free name");
     }
@@ -142,7 +149,7 @@ fn multiply_segments(folder: &Path, segments: usize) {
     // state.
     let snapshot = file(folder, 1, "snapshot");
     for offset in [segments - 1, segments] {
-        fs::copy(&snapshot, file(folder, offset, "snapshot")).expect("room");
+        fs::copy(&snapshot, file(folder, offset, "snapshot")).expect("the write is accepted");
     }
 }
 
@@ -150,12 +157,16 @@ fn serves_every_segment(node: &Node, segments: usize, produced: usize) {
     let mut client = Client::to(node.address);
     for number in 1..TOPICS {
         let topic = topic(number);
-        let end = client.produce(&topic, &[b"one more"]).expect("an answer").expect("written");
+        let end = client
+            .produce(&topic, &[b"one more"])
+            .expect("the server responds")
+            .expect("the write succeeds");
         assert_eq!(end, (segments + produced) as i64, "{topic}");
         // Fetch from scattered offsets.
         for step in 0..60 {
             let offset = (step * 7_919 + number * 101) % segments;
-            let values = client.fetch(&topic, offset as i64).expect("an answer").expect("records");
+            let values =
+                client.fetch(&topic, offset as i64).expect("the server responds").expect("records");
             assert_eq!(values.first().map(AsRef::as_ref), Some(&b"value"[..]), "{topic} {offset}");
         }
     }
@@ -174,7 +185,10 @@ fn many_segments_with_a_thousand_descriptors() {
     let mut client = Client::to(node.address);
     for number in 0..TOPICS {
         client.create_topic(&topic(number), 1, &[("file.delete.delay.ms", "0")]);
-        client.produce(&topic(number), &[b"value"]).expect("an answer").expect("written");
+        client
+            .produce(&topic(number), &[b"value"])
+            .expect("the server responds")
+            .expect("the write succeeds");
     }
     let idle = node.written_memory();
     node.stop();
@@ -183,7 +197,8 @@ fn many_segments_with_a_thousand_descriptors() {
         multiply_segments(&setup.data.join(format!("{}-0", topic(number))), segments);
         recovery_points.push_str(&format!("{} 0 {segments}\n", topic(number)));
     }
-    fs::write(setup.data.join("recovery-point-offset-checkpoint"), recovery_points).expect("room");
+    fs::write(setup.data.join("recovery-point-offset-checkpoint"), recovery_points)
+        .expect("the write is accepted");
 
     let started = Instant::now();
     let node = setup.start();
@@ -204,8 +219,11 @@ fn many_segments_with_a_thousand_descriptors() {
         let names = fs::read_dir(&folder).expect("a directory").count();
         names < 4 * SEGMENTS_KEPT
     });
-    assert!(client.fetch(&topic(0), kept - 1).expect("an answer").is_err());
-    assert_eq!(client.fetch(&topic(0), kept).expect("an answer").expect("records").len(), 1);
+    assert!(client.fetch(&topic(0), kept - 1).expect("the server responds").is_err());
+    assert_eq!(
+        client.fetch(&topic(0), kept).expect("the server responds").expect("records").len(),
+        1
+    );
 
     // After a crash, only the newest segments are read.
     node.kill();

@@ -51,13 +51,13 @@ impl Disks {
     fn pull(&self, disk: usize) {
         let path = &self.paths[disk];
         fs::rename(path, away(path)).expect("renamed");
-        fs::write(path, "no directory").expect("a writable folder");
+        fs::write(path, "no directory").expect("the directory is writable");
     }
 
     /// Undoes [`Disks::pull`].
     fn put_back(&self, disk: usize) {
         let path = &self.paths[disk];
-        fs::remove_file(path).expect("removed");
+        fs::remove_file(path).expect("the removal succeeds");
         fs::rename(away(path), path).expect("renamed");
     }
 }
@@ -69,7 +69,7 @@ fn away(path: &Path) -> PathBuf {
 /// Returns each directory's error code and partitions.
 fn described(client: &mut Client) -> BTreeMap<String, (i16, Vec<String>)> {
     let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
-    let response: DescribeLogDirsResponse = client.call(&request, 4).expect("an answer");
+    let response: DescribeLogDirsResponse = client.call(&request, 4).expect("the server responds");
     let directories = response.results.into_iter().map(|result| {
         let name = result.log_dir.rsplit('/').next().unwrap_or_default().to_owned();
         let names = result.topics.iter().flat_map(|topic| {
@@ -89,7 +89,7 @@ fn leader(client: &mut Client, topic: &str) -> (i32, i16) {
         }]),
         ..Default::default()
     };
-    let response: MetadataResponse = client.call(&request, 12).expect("an answer");
+    let response: MetadataResponse = client.call(&request, 12).expect("the server responds");
     let partition = &response.topics[0].partitions[0];
     (partition.leader_id, partition.error_code)
 }
@@ -101,7 +101,10 @@ fn a_failed_directory_goes_offline_and_comes_back_with_its_records() {
     let mut client = Client::to(node.address);
     for topic in ["on-a", "on-b", "on-c"] {
         client.create_topic(topic, 1, &[]);
-        client.produce(topic, &[topic.as_bytes()]).expect("an answer").expect("written");
+        client
+            .produce(topic, &[topic.as_bytes()])
+            .expect("the server responds")
+            .expect("the write succeeds");
     }
     let places = described(&mut client);
     assert_eq!(places["b"], (0, vec!["on-b-0".to_owned()]), "fewest partitions first");
@@ -111,15 +114,18 @@ fn a_failed_directory_goes_offline_and_comes_back_with_its_records() {
         (leader(&mut client, "on-b") == (-1, LEADER_NOT_AVAILABLE)).then_some(())
     });
     assert_eq!(described(&mut client)["b"], (KAFKA_STORAGE_ERROR, vec![]));
-    let refused = client.produce("on-b", &[b"lost"]).expect("an answer");
+    let refused = client.produce("on-b", &[b"lost"]).expect("the server responds");
     assert_eq!(refused, Err(KAFKA_STORAGE_ERROR));
-    assert_eq!(client.fetch("on-b", 0).expect("an answer"), Err(KAFKA_STORAGE_ERROR));
+    assert_eq!(client.fetch("on-b", 0).expect("the server responds"), Err(KAFKA_STORAGE_ERROR));
     for topic in ["on-a", "on-c"] {
-        client.produce(topic, &[b"more"]).expect("an answer").expect("written");
+        client
+            .produce(topic, &[b"more"])
+            .expect("the server responds")
+            .expect("the write succeeds");
         assert_eq!(client.read_all(topic), [topic.as_bytes(), b"more"]);
     }
     client.create_topic("later", 1, &[]);
-    client.produce("later", &[b"new"]).expect("an answer").expect("written");
+    client.produce("later", &[b"new"]).expect("the server responds").expect("the write succeeds");
     node.stop();
 
     // The directory is still missing after a restart, and its logs are not recreated elsewhere.
@@ -134,7 +140,7 @@ fn a_failed_directory_goes_offline_and_comes_back_with_its_records() {
     let node = disks.setup.start();
     let mut client = Client::to(node.address);
     assert_eq!(client.read_all("on-b"), ["on-b"]);
-    client.produce("on-b", &[b"again"]).expect("an answer").expect("written");
+    client.produce("on-b", &[b"again"]).expect("the server responds").expect("the write succeeds");
     assert_eq!(described(&mut client)["b"].0, 0);
     let ended = node.stop();
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
@@ -155,14 +161,15 @@ fn cordon(client: &mut Client, value: &str) -> i16 {
     };
     let request =
         IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let response: IncrementalAlterConfigsResponse = client.call(&request, 1).expect("an answer");
+    let response: IncrementalAlterConfigsResponse =
+        client.call(&request, 1).expect("the server responds");
     response.responses[0].error_code
 }
 
 /// Returns the directories that the broker reports as cordoned.
 fn cordoned(client: &mut Client) -> Vec<String> {
     let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
-    let response: DescribeLogDirsResponse = client.call(&request, 5).expect("an answer");
+    let response: DescribeLogDirsResponse = client.call(&request, 5).expect("the server responds");
     let cordoned = response.results.into_iter().filter(|result| result.is_cordoned);
     cordoned
         .map(|result| result.log_dir.rsplit('/').next().unwrap_or_default().to_owned())
@@ -186,22 +193,25 @@ fn cordoned_directories_take_nothing_new() {
     }
     assert_eq!(described(&mut client)["c"].1.len(), 3);
     // Existing partitions in the directory stay available.
-    client.produce("before", &[b"value"]).expect("an answer").expect("written");
+    client
+        .produce("before", &[b"value"])
+        .expect("the server responds")
+        .expect("the write succeeds");
     assert_eq!(cordon(&mut client, "*"), 0);
     // Each attempt needs a new name, or it could fail only because the topic exists.
     let mut attempt = 0;
     until("the controller rejects new topics", || {
         attempt += 1;
         let topic = format!("nowhere-to-go-{attempt}");
-        (!client.try_create_topic(&topic).expect("an answer")).then_some(())
+        (!client.try_create_topic(&topic).expect("the server responds")).then_some(())
     });
     node.stop();
     let node = disks.setup.start();
     let mut client = Client::to(node.address);
-    assert_eq!(cordoned(&mut client), ["a", "b", "c"], "it outlives a start");
+    assert_eq!(cordoned(&mut client), ["a", "b", "c"], "the setting survives a restart");
     assert_eq!(cordon(&mut client, &c), 0);
     until("the controller knows", || {
-        client.try_create_topic("open-again").expect("an answer").then_some(())
+        client.try_create_topic("open-again").expect("the server responds").then_some(())
     });
     node.stop();
 }
@@ -212,7 +222,7 @@ fn the_directory_of_the_metadata_log_ends_the_node() {
     let node = disks.setup.start();
     let mut client = Client::to(node.address);
     client.create_topic("kept", 1, &[]);
-    client.produce("kept", &[b"value"]).expect("an answer").expect("written");
+    client.produce("kept", &[b"value"]).expect("the server responds").expect("the write succeeds");
     disks.pull(0);
     let ended = node.wait();
     assert!(!ended.status.success());
@@ -232,7 +242,10 @@ fn a_failure_that_the_controller_does_not_hear_of_ends_the_node() {
     let mut client = Client::to(node.address);
     for topic in ["on-a", "on-b"] {
         client.create_topic(topic, 1, &[]);
-        client.produce(topic, &[topic.as_bytes()]).expect("an answer").expect("written");
+        client
+            .produce(topic, &[topic.as_bytes()])
+            .expect("the server responds")
+            .expect("the write succeeds");
     }
     let Some(held) = Held::thread(&node, "metadata") else {
         println!("skipped: this system lets nobody hold a thread (ptrace)");
@@ -272,7 +285,7 @@ fn directories_may_be_added_and_an_exchanged_metadata_directory_is_noticed() {
     client.create_topic("kept", 1, &[]);
     node.stop();
     // An empty replacement for a disk without the metadata log is formatted and used.
-    fs::remove_dir_all(&disks.paths[2]).expect("removed");
+    fs::remove_dir_all(&disks.paths[2]).expect("the removal succeeds");
     let node = disks.setup.start();
     assert!(disks.paths[2].join("meta.properties").exists());
     node.stop();
@@ -280,7 +293,7 @@ fn directories_may_be_added_and_an_exchanged_metadata_directory_is_noticed() {
     fs::rename(&disks.paths[0], away(&disks.paths[0])).expect("renamed");
     let ended = disks.setup.fail();
     assert!(ended.output.contains("it should contain the metadata log"), "{}", ended.output);
-    fs::remove_dir_all(&disks.paths[0]).expect("removed");
+    fs::remove_dir_all(&disks.paths[0]).expect("the removal succeeds");
     fs::rename(away(&disks.paths[0]), &disks.paths[0]).expect("renamed");
     let other = disks.paths[1].display().to_string();
     let elsewhere = disks.set("metadata.log.dir", &other);

@@ -15,7 +15,7 @@ fn write(cluster: &Cluster, values: &[&str]) {
     let mut client = cluster.client(cluster.leader(TOPIC, 0));
     for value in values {
         until("a record is written", || {
-            client.produce(TOPIC, &[value.as_bytes()]).expect("an answer").ok()
+            client.produce(TOPIC, &[value.as_bytes()]).expect("the server responds").ok()
         });
     }
 }
@@ -31,7 +31,7 @@ fn led_by(cluster: &Cluster, leader: i32) {
 #[test]
 fn preferred_leader_leads_again_when_asked() {
     let mut cluster = Cluster::start(3, Voters::Configured, "");
-    cluster.client(1).create_replicated(TOPIC, (1, 3), &[]);
+    cluster.client(1).create_replicated(TOPIC, 1, 3, &[]);
     let preferred = cluster.leader(TOPIC, 0);
     write(&cluster, &["before"]);
     cluster.kill(preferred);
@@ -65,7 +65,7 @@ fn partition_waits_for_a_replica_that_has_all_records() {
         let known = cluster.partition_known_to(first, TOPIC, 0)?;
         (known.isr_nodes == [first]).then_some(())
     });
-    let refused = cluster.client(first).produce(TOPIC, &[b"three"]).expect("an answer");
+    let refused = cluster.client(first).produce(TOPIC, &[b"three"]).expect("the server responds");
     assert_eq!(refused, Err(ErrorCode::NotEnoughReplicas.code()));
     // The request may go to a broker that learns about the change later than the leader.
     until("the other replica is eligible", || {
@@ -153,7 +153,7 @@ const SMALL_FETCHES: &str = "replica.fetch.max.bytes=1000\n";
 /// The setting that lists the throttled replicas.
 const THROTTLED: &str = "follower.replication.throttled.replicas";
 
-fn configure(cluster: &Cluster, (kind, name): (&str, &str), change: [&str; 2]) {
+fn configure(cluster: &Cluster, kind: &str, name: &str, change: [&str; 2]) {
     let entity = ["--alter", "--entity-type", kind, "--entity-name", name];
     cluster.tool("configs", &[&entity[..], &change].concat());
 }
@@ -162,9 +162,9 @@ fn configure(cluster: &Cluster, (kind, name): (&str, &str), change: [&str; 2]) {
 fn hold_back(cluster: &Cluster, id: i32) {
     let value = "x".repeat(700);
     write(cluster, &[value.as_str(); 8]);
-    configure(cluster, ("topics", TOPIC), ["--add-config", &format!("{THROTTLED}=*")]);
+    configure(cluster, "topics", TOPIC, ["--add-config", &format!("{THROTTLED}=*")]);
     let rate = ["--add-config", "follower.replication.throttled.rate=1"];
-    configure(cluster, ("brokers", &id.to_string()), rate);
+    configure(cluster, "brokers", &id.to_string(), rate);
 }
 
 /// Takes the last complete replica down while another replica has only some records, and brings it
@@ -178,7 +178,7 @@ fn ends_alone(cluster: &mut Cluster, complete: i32, count: usize) {
     cluster.restart(complete);
     led_by(cluster, complete);
     // No records are committed or readable until the other replica is in sync.
-    configure(cluster, ("topics", TOPIC), ["--delete-config", THROTTLED]);
+    configure(cluster, "topics", TOPIC, ["--delete-config", THROTTLED]);
     cluster.in_sync(TOPIC, 0, 2);
     assert_eq!(cluster.client(complete).read_all(TOPIC).len(), count);
 }
@@ -211,7 +211,7 @@ fn add_directory(cluster: &mut Cluster, id: i32) -> (String, String) {
     let both = format!("{first},{second}");
     cluster.restart_with(id, "log.dirs", &both);
     let cordon = format!("cordoned.log.dirs={first}");
-    configure(cluster, ("brokers", &id.to_string()), ["--add-config", &cordon]);
+    configure(cluster, "brokers", &id.to_string(), ["--add-config", &cordon]);
     (first, both)
 }
 

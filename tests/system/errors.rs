@@ -105,7 +105,7 @@ fn spawn(mode: &str, line: &str, server: &str) -> Child {
 }
 
 fn ended(child: Child) -> Output {
-    child.wait_with_output().expect("it ends")
+    child.wait_with_output().expect("the process exits")
 }
 
 /// Asserts that the command failed with a one-line error for this reason, and returns the hint.
@@ -136,7 +136,7 @@ fn unknown_options_of_every_verb_are_one_line_and_a_hint() {
     assert_plain("--list", &run(OTTLA, "--list"), "needs a subcommand");
     let statement =
         Command::new(OTTLA).args(["sql", "SHOW STREAMS;"]).stdin(Stdio::null()).output();
-    let hint = assert_plain("sql", &statement.expect("it starts"), "SHOW STREAMS;");
+    let hint = assert_plain("sql", &statement.expect("startup succeeds"), "SHOW STREAMS;");
     assert_eq!(hint.as_deref(), Some("statements go after -e\n"));
 }
 

@@ -24,7 +24,7 @@ fn value(number: usize) -> Vec<u8> {
 #[track_caller]
 fn fill(client: &mut Client, topic: &str) -> usize {
     for number in 0..1_000 {
-        match client.produce(topic, &[&value(number)]).expect("an answer") {
+        match client.produce(topic, &[&value(number)]).expect("the server responds") {
             Ok(offset) => assert_eq!(offset, number as i64),
             Err(code) => {
                 assert_eq!(code, KAFKA_STORAGE_ERROR);
@@ -32,7 +32,7 @@ fn fill(client: &mut Client, topic: &str) -> usize {
             }
         }
     }
-    panic!("half a gigabyte fits");
+    panic!("the disk never filled up");
 }
 
 /// Checks that, after a restart with free space, all acknowledged records exist and writes succeed.
@@ -44,7 +44,7 @@ fn recovered(node: &Node, topic: &str, acknowledged: usize) {
     for (number, found) in values.iter().enumerate() {
         assert!(found[..] == value(number), "record {number} is not what was sent");
     }
-    let next = client.produce(topic, &[b"there is room again"]).expect("an answer");
+    let next = client.produce(topic, &[b"there is room again"]).expect("the server responds");
     assert_eq!(next, Ok(values.len() as i64));
 }
 
@@ -56,17 +56,20 @@ fn a_file_that_may_not_grow_stops_its_partition_alone() {
     let mut client = Client::to(node.address);
     client.create_topic("filled", 1, &[]);
     client.create_topic("other", 1, &[]);
-    client.produce("other", &[b"before"]).expect("an answer").expect("written");
+    client
+        .produce("other", &[b"before"])
+        .expect("the server responds")
+        .expect("the write succeeds");
     let acknowledged = fill(&mut client, "filled");
     assert!(acknowledged > 10, "{acknowledged}");
     node.says("filled-0");
     // The partition keeps returning the error, while other topics work, including new ones.
-    let again = client.produce("filled", &[b"no"]).expect("an answer");
+    let again = client.produce("filled", &[b"no"]).expect("the server responds");
     assert_eq!(again, Err(KAFKA_STORAGE_ERROR));
-    client.produce("other", &[b"after"]).expect("an answer").expect("written");
+    client.produce("other", &[b"after"]).expect("the server responds").expect("the write succeeds");
     assert_eq!(client.read_all("other"), ["before", "after"]);
     client.create_topic("later", 1, &[]);
-    client.produce("later", &[b"new"]).expect("an answer").expect("written");
+    client.produce("later", &[b"new"]).expect("the server responds").expect("the write succeeds");
     let ended = node.stop();
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
 
@@ -85,29 +88,32 @@ fn a_full_disk_refuses_records_and_loses_none() {
         return;
     };
     // This file takes up space that the test frees later.
-    fs::write(disk.path("ballast"), vec![0; 8 << 20]).expect("room");
+    fs::write(disk.path("ballast"), vec![0; 8 << 20]).expect("the write is accepted");
     let setup = setup.within(&disk.prefix());
     let node = setup.start();
     let mut client = Client::to(node.address);
     client.create_topic("filled", 1, &[]);
     client.create_topic("other", 1, &[]);
-    client.produce("other", &[b"before"]).expect("an answer").expect("written");
+    client
+        .produce("other", &[b"before"])
+        .expect("the server responds")
+        .expect("the write succeeds");
     let acknowledged = fill(&mut client, "filled");
     assert!(acknowledged > 5, "{acknowledged}");
     node.says("No space left on device");
     // Reads succeed, and writes are rejected.
     assert_eq!(client.read_all("other"), ["before"]);
-    let full = client.produce("other", &[&value(0)]).expect("an answer");
+    let full = client.produce("other", &[&value(0)]).expect("the server responds");
     assert_eq!(full, Err(KAFKA_STORAGE_ERROR));
     assert!(client.is_answered());
     node.kill();
 
-    fs::remove_file(disk.path("ballast")).expect("removed");
+    fs::remove_file(disk.path("ballast")).expect("the removal succeeds");
     let node = setup.start();
     recovered(&node, "filled", acknowledged);
     let mut client = Client::to(node.address);
     assert_eq!(client.read_all("other")[0], "before");
-    client.produce("other", &[b"after"]).expect("an answer").expect("written");
+    client.produce("other", &[b"after"]).expect("the server responds").expect("the write succeeds");
     let ended = node.stop();
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
 }
@@ -124,7 +130,7 @@ fn a_full_disk_does_not_end_the_node() {
     let node = setup.start();
     let mut client = Client::to(node.address);
     client.create_topic("kept", 1, &[]);
-    client.produce("kept", &[b"value"]).expect("an answer").expect("written");
+    client.produce("kept", &[b"value"]).expect("the server responds").expect("the write succeeds");
     let ballast = fs::write(disk.path("ballast"), vec![0; 64 << 20]);
     assert!(ballast.is_err(), "64 MB fit into 32");
     let mut refused = false;
@@ -135,9 +141,9 @@ fn a_full_disk_does_not_end_the_node() {
             break;
         }
     }
-    assert!(refused, "four hundred topics fit into nothing");
+    assert!(refused, "400 topics were created on a full disk");
     assert_eq!(client.read_all("kept"), ["value"]);
-    fs::remove_file(disk.path("ballast")).expect("removed");
+    fs::remove_file(disk.path("ballast")).expect("the removal succeeds");
     until("topics can be created again", || {
         client.try_create_topic("room-again").expect("the node stays up").then_some(())
     });

@@ -69,8 +69,8 @@ impl Victim {
         };
         let find = FindCoordinatorRequest { key: group.to_owned(), ..Default::default() };
         until_true("the coordinator takes a commit", || {
-            self.neighbour.call(&find, 2).expect("an answer");
-            let answer = self.neighbour.call(&commit, 7).expect("an answer");
+            self.neighbour.call(&find, 2).expect("the server responds");
+            let answer = self.neighbour.call(&commit, 7).expect("the server responds");
             answer.topics[0].partitions[0].error_code == 0
         });
     }
@@ -151,8 +151,8 @@ fn unknown_apis_and_versions() {
     }
     // Only ApiVersions responds to an unsupported version: in version 0, with UNSUPPORTED_VERSION.
     let mut client = Client::to(victim.address());
-    client.stream.write_all(&frame(ApiKey::ApiVersions, 99, &[1, 1])).expect("sent");
-    let answer = client.receive_frame().expect("an answer");
+    client.stream.write_all(&frame(ApiKey::ApiVersions, 99, &[1, 1])).expect("the send succeeds");
+    let answer = client.receive_frame().expect("the server responds");
     assert_eq!(&answer[..6], [0, 0, 0, 7, 0, 35]);
     assert!(client.is_answered(), "the connection goes on");
     victim.ends_well();
@@ -210,20 +210,20 @@ fn frames_that_end_too_early() {
     let before = victim.node.descriptors();
     for end in (0..whole.len()).step_by(7).chain([1, 3, 4, 5]) {
         let mut client = Client::to(victim.address());
-        client.stream.write_all(&whole[..end]).expect("sent");
+        client.stream.write_all(&whole[..end]).expect("the send succeeds");
         client.stream.shutdown(Shutdown::Write).expect("half closed");
-        assert!(client.read_to_end().expect("closed").is_empty());
+        assert!(client.read_to_end().expect("the connection closes").is_empty());
     }
     // A truncated body in a frame with a correct length.
     for end in (14..whole.len()).step_by(11) {
         let mut cut = whole[..end].to_vec();
         cut[..4].copy_from_slice(&((end - 4) as u32).to_be_bytes());
         let mut client = Client::to(victim.address());
-        client.stream.write_all(&cut).expect("sent");
+        client.stream.write_all(&cut).expect("the send succeeds");
         client.stream.shutdown(Shutdown::Write).expect("half closed");
-        client.read_to_end().expect("closed");
+        client.read_to_end().expect("the connection closes");
     }
-    until_true("connections are given back", || victim.node.descriptors() <= before);
+    until_true("connections are closed", || victim.node.descriptors() <= before);
     victim.ends_well();
 }
 
@@ -325,7 +325,7 @@ fn decompression_bombs_use_bounded_memory() {
         assert!(bomb.len() < 1_000_000, "{} bytes of {kind}", bomb.len());
         let mut client = Client::to(victim.address());
         // The batch may be rejected or accepted, as long as the node responds.
-        client.call(&produce_request("bombed", bomb), 9).expect("an answer");
+        client.call(&produce_request("bombed", bomb), 9).expect("the server responds");
         victim.still_serves();
     }
     let peak = victim.node.memory_peak();
@@ -406,8 +406,8 @@ fn as_many_names_as_fit() {
         // Other tests share the cores, so the limit that matters is the one on CPU time.
         client.stream.set_read_timeout(Some(5 * WAIT_TIMEOUT)).expect("an open connection");
         let before = victim.node.cpu_time();
-        client.stream.write_all(&frame(api, version, &body)).expect("sent");
-        let answer = client.receive_frame().expect("an answer in time");
+        client.stream.write_all(&frame(api, version, &body)).expect("the send succeeds");
+        let answer = client.receive_frame().expect("the server responds in time");
         assert_eq!(&answer[..4], [0, 0, 0, 7], "{api}");
         let used = victim.node.cpu_time().saturating_sub(before);
         assert!(used < WAIT_TIMEOUT, "{api} took {used:?} of CPU time");
@@ -434,8 +434,11 @@ fn clients_cannot_flood_or_forge_log_lines() {
     let dirs = [&[0, 0, 0, 1][..], &path, &TIMES.to_be_bytes()].concat();
     let moves: Vec<u8> = dirs.into_iter().chain(topics).collect();
     let mut client = Client::to(victim.address());
-    client.stream.write_all(&frame(ApiKey::AlterReplicaLogDirs, 1, &moves)).expect("sent");
-    client.receive_frame().expect("an answer");
+    client
+        .stream
+        .write_all(&frame(ApiKey::AlterReplicaLogDirs, 1, &moves))
+        .expect("the send succeeds");
+    client.receive_frame().expect("the server responds");
     // The log is written asynchronously, and the first flood alone triggers the rate limit.
     for text in [
         "too many lines like this",
@@ -458,8 +461,8 @@ fn clients_cannot_flood_or_forge_log_lines() {
 fn the_frames_of_these_tests_are_good() {
     let victim = Victim::new(Setup::new());
     let mut client = Client::to(victim.address());
-    client.stream.write_all(&frame(ApiKey::Metadata, 0, &[0, 0, 0, 0])).expect("sent");
-    let answer = client.receive_frame().expect("an answer");
+    client.stream.write_all(&frame(ApiKey::Metadata, 0, &[0, 0, 0, 0])).expect("the send succeeds");
+    let answer = client.receive_frame().expect("the server responds");
     assert_eq!(&answer[..4], [0, 0, 0, 7]);
     victim.ends_well();
 }

@@ -37,14 +37,14 @@ fn start(settings: &[(&str, &str)]) -> (Setup, Node) {
 
 fn handshake(client: &mut Client, mechanism: &str) -> (i16, Vec<String>) {
     let request = SaslHandshakeRequest { mechanism: mechanism.to_owned() };
-    let answer = client.call(&request, 1).expect("answered");
+    let answer = client.call(&request, 1).expect("the server responds");
     (answer.error_code, answer.mechanisms)
 }
 
 fn authenticate(client: &mut Client, user: &str, password: &str) -> SaslAuthenticateResponse {
     let auth_bytes = format!("\0{user}\0{password}").into_bytes().into();
     let request = SaslAuthenticateRequest { auth_bytes, ..SaslAuthenticateRequest::default() };
-    client.call(&request, 2).expect("answered")
+    client.call(&request, 2).expect("the server responds")
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn clients_are_served_once_they_are_logged_in() {
     let (_setup, node) = start(&[]);
     let mut client = Client::to(node.address);
     // ApiVersions is allowed before authentication.
-    client.call(&ApiVersionsRequest::default(), 3).expect("answered");
+    client.call(&ApiVersionsRequest::default(), 3).expect("the server responds");
     assert_eq!(handshake(&mut client, "PLAIN"), (0, vec!["PLAIN".to_owned()]));
     assert_eq!(authenticate(&mut client, "alice", "secret").error_code, 0);
     client.create_topic("for-alice", 1, &[]);
@@ -76,12 +76,12 @@ fn failed_logins_are_answered_late_and_end_the_connection() {
         let told = "Authentication failed: Invalid username or password";
         assert_eq!(answer.error_code, ErrorCode::SaslAuthenticationFailed.code());
         assert_eq!(answer.error_message.as_deref(), Some(told));
-        assert!(client.read_to_end().expect("closed").is_empty());
+        assert!(client.read_to_end().expect("the connection closes").is_empty());
     }
     let mut client = Client::to(node.address);
     let unsupported = ErrorCode::UnsupportedSaslMechanism.code();
     assert_eq!(handshake(&mut client, "GSSAPI"), (unsupported, vec!["PLAIN".to_owned()]));
-    assert!(client.read_to_end().expect("closed").is_empty());
+    assert!(client.read_to_end().expect("the connection closes").is_empty());
     let output = node.stop().output;
     let line = "[SocketServer listenerType=BROKER, nodeId=1] Failed authentication with /127.";
     assert_eq!(output.matches(line).count(), 3, "{output}");
@@ -93,16 +93,19 @@ fn failed_logins_are_answered_late_and_end_the_connection() {
 fn nothing_else_is_answered_before_a_login() {
     let (_setup, node) = start(&[("sasl.server.max.receive.size", "1000")]);
     let mut early = Client::to(node.address);
-    early.send(&MetadataRequest::default(), 9).expect("sent");
+    early.send(&MetadataRequest::default(), 9).expect("the send succeeds");
     let mut during = Client::to(node.address);
     handshake(&mut during, "PLAIN");
-    during.send(&MetadataRequest::default(), 9).expect("sent");
+    during.send(&MetadataRequest::default(), 9).expect("the send succeeds");
     let mut large = Client::to(node.address);
-    large.stream.write_all(&1001_u32.to_be_bytes()).expect("sent");
+    large.stream.write_all(&1001_u32.to_be_bytes()).expect("the send succeeds");
     let mut encrypted = Client::to(node.address);
-    encrypted.stream.write_all(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03").expect("sent");
+    encrypted
+        .stream
+        .write_all(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03")
+        .expect("the send succeeds");
     for mut client in [early, during, large, encrypted] {
-        assert!(client.read_to_end().expect("closed").is_empty());
+        assert!(client.read_to_end().expect("the connection closes").is_empty());
     }
     node.stop();
 }
@@ -116,7 +119,7 @@ fn clients_that_do_not_log_in_leave_room_for_others() {
     assert_eq!(authenticate(&mut other, "alice", "secret").error_code, 0);
     // The idle connections have used up the limit for their IP address.
     let mut waiting = Client::to(node.address);
-    waiting.send(&ApiVersionsRequest::default(), 0).expect("sent");
+    waiting.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
     waiting.stream.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
     assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "answered over the limit");
     drop(idle);
@@ -141,7 +144,7 @@ fn sessions_end_unless_they_are_renewed_by_the_same_user() {
     let refused = authenticate(&mut other, "bob", "secret").error_message;
     let told = "Cannot change principals during re-authentication from User.alice: User.bob";
     assert_eq!(refused.as_deref(), Some(told));
-    assert!(other.read_to_end().expect("closed").is_empty());
+    assert!(other.read_to_end().expect("the connection closes").is_empty());
     // After the session expires, the next request closes the connection.
     crate::harness::wait::until_true("the session ends", || !client.is_answered());
     node.stop();
@@ -166,8 +169,8 @@ fn producer(address: std::net::SocketAddr, password: &str) -> Producer {
         ("sasl.jaas.config", login),
     ];
     let properties = properties.map(|(key, value)| (key.to_owned(), value)).into();
-    let config = ProducerConfig::from_properties(&properties).expect("valid").config;
-    Producer::new(config).expect("an address")
+    let config = ProducerConfig::from_properties(&properties).expect("the config is valid").config;
+    Producer::new(config).expect("the config is valid")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -176,18 +179,19 @@ async fn producers_keep_their_records_while_a_password_is_being_changed() {
     let refused = producer(node.address, "wrong").send(ProducerRecord::new("t", "x")).await;
     assert!(refused.is_err(), "it was never let in");
     let running = producer(node.address, "secret");
-    let written = running.send(ProducerRecord::new("t", "one")).await.expect("taken").await;
-    written.expect("written");
+    let written =
+        running.send(ProducerRecord::new("t", "one")).await.expect("the record is queued").await;
+    written.expect("the write succeeds");
     node.stop();
 
     let key = "listener.name.sasl_plaintext.plain.sasl.jaas.config";
     setup.change(key, USERS.replace("user_alice=\"secret\"", "user_alice=\"new\""));
     let node = setup.start();
-    let kept = running.send(ProducerRecord::new("t", "two")).await.expect("taken");
+    let kept = running.send(ProducerRecord::new("t", "two")).await.expect("the record is queued");
     node.says("Failed authentication");
     node.stop();
 
     setup.change(key, USERS);
     let _node = setup.start();
-    assert_eq!(kept.await.expect("written").offset, 1);
+    assert_eq!(kept.await.expect("the write succeeds").offset, 1);
 }

@@ -78,14 +78,15 @@ fn move_to(client: &mut Client, topic: &str, path: &Path) -> i16 {
         }],
         ..Default::default()
     };
-    let response: AlterReplicaLogDirsResponse = client.call(&request, 2).expect("an answer");
+    let response: AlterReplicaLogDirsResponse =
+        client.call(&request, 2).expect("the server responds");
     response.results[0].partitions[0].error_code
 }
 
 /// Returns the description of the topic's partition in each directory.
 fn described(client: &mut Client, topic: &str) -> Vec<(String, DescribeLogDirsPartition)> {
     let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
-    let response: DescribeLogDirsResponse = client.call(&request, 4).expect("an answer");
+    let response: DescribeLogDirsResponse = client.call(&request, 4).expect("the server responds");
     let mut found = Vec::new();
     for directory in response.results {
         let topics = directory.topics.into_iter().filter(|each| each.name == topic);
@@ -109,7 +110,7 @@ fn delete(client: &mut Client, topic: &str) {
     let state = DeleteTopicState { name: Some(topic.to_owned()), ..Default::default() };
     let request =
         DeleteTopicsRequest { topics: vec![state], timeout_ms: 5_000, ..Default::default() };
-    let response: DeleteTopicsResponse = client.call(&request, 6).expect("an answer");
+    let response: DeleteTopicsResponse = client.call(&request, 6).expect("the server responds");
     assert_eq!(response.responses[0].error_code, 0);
 }
 
@@ -118,7 +119,7 @@ fn fill(client: &mut Client, topic: &str, count: usize) {
     for number in 0..count {
         let mut value = format!("{number} ").into_bytes();
         value.extend_from_slice(&large);
-        client.produce(topic, &[&value]).expect("an answer").expect("written");
+        client.produce(topic, &[&value]).expect("the server responds").expect("the write succeeds");
     }
 }
 
@@ -126,7 +127,9 @@ fn fill(client: &mut Client, topic: &str, count: usize) {
 fn holds_all(client: &mut Client, topic: &str, count: usize) {
     // After a crash, a log of this size is recovered in the background while the node is already
     // serving requests.
-    until("the log is open", || client.fetch(topic, 0).expect("an answer").is_ok().then_some(()));
+    until("the log is open", || {
+        client.fetch(topic, 0).expect("the server responds").is_ok().then_some(())
+    });
     let values = client.read_all(topic);
     assert_eq!(values.len(), count);
     for (number, value) in values.iter().enumerate() {
@@ -159,7 +162,7 @@ fn moves_under_load(disks: &Disks) {
         let mut count = 50;
         while !flag.load(Ordering::Acquire) {
             let value = format!("{count} while it moves");
-            let offset = client.produce("moved", &[value.as_bytes()]).expect("an answer");
+            let offset = client.produce("moved", &[value.as_bytes()]).expect("the server responds");
             assert_eq!(offset, Ok(count), "nothing is refused and nothing is lost");
             count += 1;
         }
@@ -180,8 +183,8 @@ fn moves_under_load(disks: &Disks) {
         moved(&mut client, "moved", to);
     }
     is_over.store(true, Ordering::Release);
-    let count = writer.join().expect("the writer is content");
-    reader.join().expect("the reader is content");
+    let count = writer.join().expect("the writer did not panic");
+    reader.join().expect("the reader did not panic");
     holds_all(&mut client, "moved", count);
     assert!((0..2).any(|disk| disks.holds(disk, |name| name.ends_with("-delete"))));
     node.kill();
@@ -206,7 +209,7 @@ fn a_move_outlives_stops_and_crashes() {
     let from = disks.place("moved");
     let to = disks.paths[1 - from].clone();
     assert_eq!(move_to(&mut client, "moved", &to), 0);
-    until("the copy is told of", || {
+    until("the future replica is reported", || {
         let found = described(&mut client, "moved");
         let copy = found.iter().find(|(_, each)| each.is_future_key)?;
         let is_begun = copy.1.partition_size > 0 && copy.1.offset_lag > 0;
@@ -216,7 +219,7 @@ fn a_move_outlives_stops_and_crashes() {
     assert!(disks.holds(1 - from, is_copy));
     let node = disks.setup.start();
     let mut client = Client::to(node.address);
-    until("it goes on", || (described(&mut client, "moved").len() == 2).then_some(()));
+    until("the move resumes", || (described(&mut client, "moved").len() == 2).then_some(()));
     node.stop();
     assert!(disks.holds(1 - from, is_copy));
     let fast = disks.setup.set("replica.alter.log.dirs.io.max.bytes.per.second", i64::MAX);
@@ -279,7 +282,7 @@ fn a_failing_destination_leaves_the_log_where_it_is() {
     let there = disks.paths[1 - from].clone();
     assert_eq!(move_to(&mut client, "moved", &there), 0);
     fs::rename(&there, there.with_extension("away")).expect("renamed");
-    fs::write(&there, "no directory").expect("a writable folder");
+    fs::write(&there, "no directory").expect("the directory is writable");
     until("the copy is given up", || (described(&mut client, "moved").len() == 1).then_some(()));
     holds_all(&mut client, "moved", 30);
     assert_eq!(move_to(&mut client, "moved", &there), KAFKA_STORAGE_ERROR);
@@ -287,7 +290,7 @@ fn a_failing_destination_leaves_the_log_where_it_is() {
     assert_eq!(move_to(&mut client, "moved", &here), 0, "where it is");
     node.stop();
     // The partial copy still exists when the disk returns, and the move resumes.
-    fs::remove_file(&there).expect("removed");
+    fs::remove_file(&there).expect("the removal succeeds");
     fs::rename(there.with_extension("away"), &there).expect("renamed");
     let fast = disks.setup.set("replica.alter.log.dirs.io.max.bytes.per.second", i64::MAX);
     let disks = Disks { setup: fast, paths: disks.paths };

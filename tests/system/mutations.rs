@@ -112,7 +112,7 @@ impl Target {
 
 /// Returns valid request frames, including their length prefixes.
 fn valid_frames(client: &mut Client, random: &mut Random) -> Vec<Bytes> {
-    let listed = client.call(&ApiVersionsRequest::default(), 0).expect("an answer");
+    let listed = client.call(&ApiVersionsRequest::default(), 0).expect("the server responds");
     let mut frames = vec![
         framed(&produce_request("prey", batch(&[b"value", b"another"])), 12, 1),
         framed(&produce_request("prey", batch(&[&[7; 3_000]])), 3, 1),

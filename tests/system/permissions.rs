@@ -45,7 +45,7 @@ fn entry(topic: &str, host: &str, operation: i8, permission_type: i8) -> AclCrea
 #[track_caller]
 fn create_acls(client: &mut Client, creations: Vec<AclCreation>) {
     let request = CreateAclsRequest { creations, ..CreateAclsRequest::default() };
-    for result in client.call(&request, 3).expect("an answer").results {
+    for result in client.call(&request, 3).expect("the server responds").results {
         assert_eq!(result.error_code, 0, "{:?}", result.error_message);
     }
 }
@@ -64,7 +64,7 @@ fn enlarge(client: &mut Client, topic: &str) -> i16 {
         timeout_ms: 30_000,
         ..CreatePartitionsRequest::default()
     };
-    client.call(&request, 3).expect("an answer").results[0].error_code
+    client.call(&request, 3).expect("the server responds").results[0].error_code
 }
 
 fn every_acl() -> DescribeAclsRequest {
@@ -82,7 +82,7 @@ fn every_acl() -> DescribeAclsRequest {
 
 fn topics_seen_by(client: &mut Client) -> Vec<String> {
     let every_topic = MetadataRequest { topics: None, ..MetadataRequest::default() };
-    let seen = client.call(&every_topic, 9).expect("an answer");
+    let seen = client.call(&every_topic, 9).expect("the server responds");
     let mut names: Vec<String> = seen.topics.into_iter().filter_map(|topic| topic.name).collect();
     names.sort();
     names
@@ -99,14 +99,14 @@ fn acls_hold_for_hosts_and_outlive_a_restart() {
     let mut other = Client::to(node.address);
     other.create_topic("orders", 1, &[]);
     other.create_topic("notes", 1, &[]);
-    assert_eq!(other.produce("orders", &[b"first"]).expect("an answer"), Ok(0));
+    assert_eq!(other.produce("orders", &[b"first"]).expect("the server responds"), Ok(0));
 
     // `READ` includes `DESCRIBE`.
     create_acls(&mut other, vec![entry("orders", &favoured.to_string(), READ, ALLOW)]);
-    assert_eq!(other.produce("orders", &[b"second"]).expect("an answer"), Err(REFUSED));
-    assert_eq!(other.fetch("orders", 0).expect("an answer"), Err(REFUSED));
+    assert_eq!(other.produce("orders", &[b"second"]).expect("the server responds"), Err(REFUSED));
+    assert_eq!(other.fetch("orders", 0).expect("the server responds"), Err(REFUSED));
     assert_eq!(topics_seen_by(&mut other), ["notes"]);
-    assert_eq!(other.produce("notes", &[b"first"]).expect("an answer"), Ok(0));
+    assert_eq!(other.produce("notes", &[b"first"]).expect("the server responds"), Ok(0));
     node.says(
         "Principal = User:ANONYMOUS is Denied operation = WRITE from host = 127.0.0.1 on resource = \
          Topic:LITERAL:orders for request = Produce with resourceRefCount = 1 based on rule DefaultDeny",
@@ -115,14 +115,16 @@ fn acls_hold_for_hosts_and_outlive_a_restart() {
 
     let node = setup.start();
     let mut reader = from(favoured, node.address);
-    until_true("the log is open", || reader.fetch("orders", 0).expect("an answer").is_ok());
-    let values = reader.fetch("orders", 0).expect("an answer").expect("allowed");
+    until_true("the log is open", || {
+        reader.fetch("orders", 0).expect("the server responds").is_ok()
+    });
+    let values = reader.fetch("orders", 0).expect("the server responds").expect("allowed");
     assert_eq!(values, [&b"first"[..]]);
-    assert_eq!(reader.produce("orders", &[b"second"]).expect("an answer"), Err(REFUSED));
+    assert_eq!(reader.produce("orders", &[b"second"]).expect("the server responds"), Err(REFUSED));
     assert_eq!(topics_seen_by(&mut reader), ["notes", "orders"]);
 
     let mut other = Client::to(node.address);
-    let described = other.call(&every_acl(), 3).expect("an answer");
+    let described = other.call(&every_acl(), 3).expect("the server responds");
     let acls = described.resources.iter().flat_map(|resource| &resource.acls);
     let hosts: Vec<&str> = acls.map(|acl| acl.host.as_str()).collect();
     assert_eq!((described.error_code, hosts), (0, vec!["127.9.9.7"]));
@@ -137,9 +139,9 @@ fn acls_hold_for_hosts_and_outlive_a_restart() {
         ..DeleteAclsFilter::default()
     };
     let request = DeleteAclsRequest { filters: vec![filter], ..DeleteAclsRequest::default() };
-    let deleted = other.call(&request, 3).expect("an answer");
+    let deleted = other.call(&request, 3).expect("the server responds");
     assert_eq!(deleted.filter_results[0].matching_acls.len(), 1);
-    assert_eq!(other.produce("orders", &[b"second"]).expect("an answer"), Ok(1));
+    assert_eq!(other.produce("orders", &[b"second"]).expect("the server responds"), Ok(1));
     node.stop();
 }
 
@@ -156,7 +158,7 @@ fn without_acls_super_users_alone_may_do_anything() {
     let node = setup.start();
     let mut client = Client::to(node.address);
     client.create_topic("orders", 1, &[]);
-    assert_eq!(client.produce("orders", &[b"first"]).expect("an answer"), Ok(0));
+    assert_eq!(client.produce("orders", &[b"first"]).expect("the server responds"), Ok(0));
     node.stop();
 }
 
@@ -190,7 +192,7 @@ fn controllers_judge_the_clients_of_every_broker() {
     let mut client = cluster.client(1);
     let topics = ["first", "second", "third"];
     for topic in topics {
-        client.create_replicated(topic, (1, 3), &[]);
+        client.create_replicated(topic, 1, 3, &[]);
         let all = entry(topic, "*", EVERYTHING, ALLOW);
         create_acls(&mut client, vec![all, entry(topic, &suspect.to_string(), ALTER, DENY)]);
     }

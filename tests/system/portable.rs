@@ -18,7 +18,7 @@ fn values() -> Vec<Vec<u8>> {
 
 fn produce(client: &mut Client, values: &[Vec<u8>]) {
     for value in values {
-        client.produce(TOPIC, &[value.as_slice()]).expect("a response").expect("appended");
+        client.produce(TOPIC, &[value.as_slice()]).expect("the server responds").expect("appended");
     }
 }
 

@@ -48,7 +48,7 @@ async fn member(servers: &str, settings: &[(&str, &str)]) -> ShareConsumer {
     let own =
         own.iter().chain(settings).map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
     let config = ShareConsumerConfig::from_pairs(at(servers).into_iter().chain(own));
-    let mut member = ShareConsumer::new(config.expect("good properties")).expect("a consumer");
+    let mut member = ShareConsumer::new(config.expect("the config is valid")).expect("a consumer");
     member.subscribe([TOPIC]).await.expect("subscribed");
     member
 }
@@ -58,7 +58,7 @@ async fn cluster_with_jobs() -> Cluster {
     let cluster = Cluster::start(3, Voters::Configured, SETTINGS);
     let allowed = [("errors.deadletterqueue.group.enable", "true")];
     for (topic, configs, leader) in [(TOPIC, &[][..], 2), (LETTERS, &allowed, 3)] {
-        cluster.client(1).create_replicated(topic, (1, 3), configs);
+        cluster.client(1).create_replicated(topic, 1, 3, configs);
         cluster.in_sync(topic, 0, 3);
         cluster.lead(topic, leader);
     }
@@ -95,7 +95,7 @@ async fn order_and_dead_letters_outlast_a_leader_and_letters_go_back_once() {
     let begun = Instant::now();
     while seen.len() < JOBS || dead_letters(&cluster).await != bad {
         assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "only these jobs have come: {seen:?}");
-        let records = member.poll(Duration::from_millis(100)).await.expect("records");
+        let records = member.poll(Duration::from_millis(100)).await.expect("the poll succeeds");
         let keys: BTreeSet<_> = records.iter().map(|record| record.key.clone()).collect();
         assert_eq!(keys.len(), records.len(), "a key has one record out");
         for record in &records {
@@ -128,5 +128,5 @@ async fn order_and_dead_letters_outlast_a_leader_and_letters_go_back_once() {
         let original = &all[job_of(record)];
         assert_eq!((&record.key, &record.headers), (&original.key, &original.headers));
     }
-    member.close(WAIT_TIMEOUT).await.expect("closed");
+    member.close(WAIT_TIMEOUT).await.expect("close succeeds");
 }

@@ -28,7 +28,7 @@ fn set(client: &mut Client, entity: (&str, Option<&str>), key: &str, value: f64)
     let change = OpData { key: key.to_owned(), value, remove: false, ..OpData::default() };
     let entry = EntryData { entity: vec![part], ops: vec![change], ..EntryData::default() };
     let request = AlterClientQuotasRequest { entries: vec![entry], ..Default::default() };
-    let response = client.call(&request, 1).expect("an answer");
+    let response = client.call(&request, 1).expect("the server responds");
     assert_eq!(response.entries[0].error_code, 0, "{:?}", response.entries[0].error_message);
 }
 
@@ -65,7 +65,10 @@ fn clients_that_ignore_their_delays_keep_to_their_rates() {
     client.create_topic("read", 1, &[]);
     let value = [b'x'; 5_000];
     for _ in 0..200 {
-        client.produce("read", &[&value, &value]).expect("an answer").expect("written");
+        client
+            .produce("read", &[&value, &value])
+            .expect("the server responds")
+            .expect("the write succeeds");
     }
     set(&mut client, ("client-id", Some("system")), "producer_byte_rate", QUOTA);
     set(&mut client, ("client-id", Some("system")), "consumer_byte_rate", QUOTA);
@@ -74,7 +77,8 @@ fn clients_that_ignore_their_delays_keep_to_their_rates() {
     let writing = thread::spawn(move || {
         let request = produce_request("written", batch(&[&value, &value]));
         rate(|| {
-            let response = producer.call::<ProduceRequest>(&request, 12).expect("an answer");
+            let response =
+                producer.call::<ProduceRequest>(&request, 12).expect("the server responds");
             assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
             10_000
         })
@@ -82,7 +86,7 @@ fn clients_that_ignore_their_delays_keep_to_their_rates() {
     let read = rate(|| {
         let mut request = fetch_request("read", 0, 100);
         request.max_bytes = 50_000;
-        let response = consumer.call::<FetchRequest>(&request, 12).expect("an answer");
+        let response = consumer.call::<FetchRequest>(&request, 12).expect("the server responds");
         let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
         let records = partitions.filter_map(|partition| partition.records.as_ref()?.bytes());
         records.map(|bytes| bytes.len()).sum()
@@ -100,21 +104,21 @@ fn partitions_and_connections_have_quotas() {
     let node = setup.start();
     let mut client = Client::to(node.address);
     set(&mut client, ("user", None), "controller_mutation_rate", 1.0);
-    assert_eq!(create(&mut client, "a", (5, 7)), (0, 0));
-    let (code, delay_ms) = create(&mut client, "b", (1, 7));
+    assert_eq!(create(&mut client, "a", 5, 7), (0, 0));
+    let (code, delay_ms) = create(&mut client, "b", 1, 7);
     assert!(code == 89 && (1..=3000).contains(&delay_ms), "{code}, {delay_ms}");
-    until_true("there is room for one more", || create(&mut client, "b", (1, 7)).0 == 0);
+    until_true("there is room for one more", || create(&mut client, "b", 1, 7).0 == 0);
 
     // Existing connections stay open.
     set(&mut client, ("ip", Some("127.0.0.1")), "connection_creation_rate", 1.0);
     let refused = || -> io::Result<bool> { Ok(!Client::open(node.address)?.is_answered()) };
-    until_true("a connection is refused", || refused().expect("taken at first"));
-    until_true("another one is served later", || !refused().expect("taken at first"));
+    until_true("a connection is refused", || refused().expect("the write is accepted"));
+    until_true("another one is served later", || !refused().expect("the write is accepted"));
     node.stop();
 }
 
 /// Creates a topic, and returns the error code and the throttle time.
-fn create(client: &mut Client, name: &str, (num_partitions, version): (i32, i16)) -> (i16, i32) {
+fn create(client: &mut Client, name: &str, num_partitions: i32, version: i16) -> (i16, i32) {
     let topic = CreatableTopic {
         name: name.to_owned(),
         num_partitions,
@@ -123,7 +127,7 @@ fn create(client: &mut Client, name: &str, (num_partitions, version): (i32, i16)
     };
     let request =
         CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
-    let response = client.call(&request, version).expect("an answer");
+    let response = client.call(&request, version).expect("the server responds");
     (response.topics[0].error_code, response.throttle_time_ms)
 }
 
@@ -133,11 +137,11 @@ fn partitions_of_a_client_are_counted_for_the_whole_cluster() {
     let active = cluster.active_controller();
     let [mut first, mut second] = [1, 2].map(|step| cluster.client(1 + (active + step - 1) % 3));
     set(&mut first, ("client-id", Some("system")), "controller_mutation_rate", 1.0);
-    assert_eq!(create(&mut first, "a", (5, 7)), (0, 0));
-    let (code, delay_ms) = create(&mut second, "b", (1, 7));
+    assert_eq!(create(&mut first, "a", 5, 7), (0, 0));
+    let (code, delay_ms) = create(&mut second, "b", 1, 7);
     assert!(code == 89 && (1..=3000).contains(&delay_ms), "{code}, {delay_ms}");
     // An older client's request succeeds, and its next request is throttled.
-    assert!(matches!(create(&mut second, "b", (3, 5)), (0, 1..)));
+    assert!(matches!(create(&mut second, "b", 3, 5), (0, 1..)));
 }
 
 #[test]
@@ -155,14 +159,15 @@ fn credentials_and_quotas_outlive_the_node() {
     };
     let request =
         AlterUserScramCredentialsRequest { upsertions: vec![upsertion], ..Default::default() };
-    assert_eq!(client.call(&request, 0).expect("an answer").results[0].error_code, 0);
+    assert_eq!(client.call(&request, 0).expect("the server responds").results[0].error_code, 0);
     set(&mut client, ("user", Some("alice")), "request_percentage", 50.0);
     let check = |client: &mut Client| {
         let request = DescribeUserScramCredentialsRequest { users: None, ..Default::default() };
-        let users = client.call(&request, 0).expect("an answer").results;
+        let users = client.call(&request, 0).expect("the server responds").results;
         let infos = &users[0].credential_infos[0];
         assert_eq!((&*users[0].user, infos.mechanism, infos.iterations), ("alice", 2, 4096));
-        let quotas = client.call(&DescribeClientQuotasRequest::default(), 1).expect("an answer");
+        let quotas =
+            client.call(&DescribeClientQuotasRequest::default(), 1).expect("the server responds");
         let quotas = quotas.entries.expect("no error");
         assert_eq!((quotas.len(), quotas[0].values[0].value), (1, 50.0));
     };

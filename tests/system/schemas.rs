@@ -92,7 +92,9 @@ impl Registries {
         ];
         let configs = configs.iter().flat_map(|config| ["--config", config]);
         let arguments: Vec<&str> = topic.into_iter().chain(configs).collect();
-        Tools::at(&setup, setup.address().port(), "").run("topics", &arguments).expect("created");
+        Tools::at(&setup, setup.address().port(), "")
+            .run("topics", &arguments)
+            .expect("creation succeeds");
         let parts = ["first", "second"].map(|name| {
             let address = SocketAddrV4::new(own_host(), 8081);
             let settings = format!(
@@ -104,7 +106,7 @@ impl Registries {
             part.start();
             part
         });
-        Registries { parts, setup, node, runtime: Runtime::new().expect("a runtime") }
+        Registries { parts, setup, node, runtime: Runtime::new().expect("the runtime starts") }
     }
 
     /// Waits until both registries agree on all queries, and returns the responses.
@@ -131,7 +133,12 @@ impl Registries {
             let producer = Producer::new(config).expect("valid settings");
             let record =
                 ProducerRecord { key: Some(key.into()), ..ProducerRecord::new("_schemas", value) };
-            producer.send(record).await.expect("taken").await.expect("written");
+            producer
+                .send(record)
+                .await
+                .expect("the record is queued")
+                .await
+                .expect("the write succeeds");
         });
     }
 
@@ -146,7 +153,7 @@ impl Registries {
             consumer
                 .assign(&[ottla_client::TopicPartition::new("_schemas", 0)])
                 .await
-                .expect("there");
+                .expect("the entry exists");
             let mut keys: Vec<String> = Vec::new();
             while !keys.last().is_some_and(|key| key.contains(last)) {
                 let record = consumer.recv().await.expect("a record");
@@ -192,7 +199,7 @@ impl Registrations {
         let counted = Arc::clone(&count);
         let ends = Arc::clone(&is_over);
         let client = thread::spawn(move || {
-            let runtime = Runtime::new().expect("a runtime");
+            let runtime = Runtime::new().expect("the runtime starts");
             let client = RegistryClient::new(config).expect("addresses");
             let mut ids = BTreeMap::new();
             while !ends.load(Ordering::Relaxed) {
@@ -245,7 +252,7 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
     let mut given = BTreeSet::new();
     for (method, path, body) in CHANGES {
         let answer = registries.parts[0].told(method, path, body);
-        let answer: Value = serde_json::from_str(&answer).expect("JSON");
+        let answer: Value = serde_json::from_str(&answer).expect("valid JSON");
         if let Some(id) = answer["id"].as_i64().filter(|_| !path.starts_with("/contexts")) {
             assert!(given.insert(id), "{id} is given twice");
         }
@@ -282,7 +289,7 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
     restart(&mut registries, |part| part.process.stop());
     check(&registries, "unreadable records");
 
-    registries.node.take().expect("it runs").kill();
+    registries.node.take().expect("it is running").kill();
     let begun = Instant::now();
     for part in &registries.parts {
         assert_eq!(part.told("GET", "/schemas/ids/1/schema", ""), "\"int\"");

@@ -106,7 +106,8 @@ fn every_protocol_and_kind_of_store_is_served_at_once() {
         let name = format!("by-{port}");
         Tools::at(&setup, port, properties).create_topic(&name).expect(&name);
     }
-    let listed = Tools::at(&setup, 9092, "").run("topics", &["--list"]).expect("answered");
+    let listed =
+        Tools::at(&setup, 9092, "").run("topics", &["--list"]).expect("the server responds");
     assert_eq!(listed, "by-9092\nby-9093\nby-9094\nby-9095\nby-9096\n");
 
     // Each misconfiguration fails with a specific reason.
@@ -141,7 +142,7 @@ fn stored_users_and_their_tokens_log_in() {
     let entity = ["--alter", "--entity-type", "users", "--entity-name", "alice", "--add-config"];
     let credential = "SCRAM-SHA-256=[iterations=4096,password=first]";
     let arguments = [&entity[..], &[credential]].concat();
-    Tools::at(&setup, 9092, "").run("configs", &arguments).expect("changed");
+    Tools::at(&setup, 9092, "").run("configs", &arguments).expect("the change succeeds");
     until("alice can log in", || by(&alice).create_topic("of-alice").ok());
 
     let created = by(&alice)
@@ -154,7 +155,7 @@ fn stored_users_and_their_tokens_log_in() {
     let hmac = words.next().expect("a secret");
     let token = scram(id, hmac, " tokenauth=\"true\"");
     until("the token is known", || by(&token).create_topic("of-token").ok());
-    let told = by(&scram(id, hmac, "")).create_topic("x").expect_err("it is no user");
+    let told = by(&scram(id, hmac, "")).create_topic("x").expect_err("a token ID is not a user");
     assert!(told.contains("invalid credentials with SASL mechanism SCRAM-SHA-256"), "{told}");
     let output = node.stop().output;
     assert!(!output.contains(hmac) && !output.contains("key of tokens"), "{output}");
@@ -185,14 +186,14 @@ fn certificates_of_clients_name_their_principals() {
     }
     let told = Tools::at(&setup, 9093, stranger.as_str()).create_topic("x").expect_err("required");
     assert!(told.contains("certificate_required"), "{told}");
-    Tools::at(&setup, 9094, stranger).create_topic("x").expect_err("it may not");
+    Tools::at(&setup, 9094, stranger).create_topic("x").expect_err("not authorized");
     node.says("Principal = User:ANONYMOUS is Denied operation = CREATE");
     node.stop();
 }
 
 #[test]
 fn new_certificates_are_served_while_the_node_runs() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("temp dir is created");
     let path = folder.path().join("server.pem");
     let place = |file: &str| {
         // Rename a new file over the old one, as certificate rotation tools do.
@@ -283,7 +284,7 @@ fn nodes_encrypt_and_log_in_among_each_other() {
         setup.set("listeners", listeners).set("inter.broker.listener.name", "INTERNAL")
     });
     let mut cluster = Cluster::start_on(setups.collect(), Voters::Configured, &between_nodes());
-    cluster.client(1).create_replicated("shared", (3, 3), &[("min.insync.replicas", "2")]);
+    cluster.client(1).create_replicated("shared", 3, 3, &[("min.insync.replicas", "2")]);
     cluster.in_sync("shared", 0, 3);
     for id in 1..=3 {
         cluster.kill(id);
@@ -300,8 +301,8 @@ fn nodes_encrypt_and_log_in_among_each_other() {
     for port in [9093, 9094] {
         addresses[0].set_port(port);
         let mut stranger = Client::to(addresses[0]);
-        stranger.send(&ApiVersionsRequest::default(), 0).expect("sent");
-        stranger.read_to_end().expect("closed");
+        stranger.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
+        stranger.read_to_end().expect("the connection closes");
         assert!(!stranger.is_answered());
     }
 }
@@ -310,7 +311,7 @@ fn nodes_encrypt_and_log_in_among_each_other() {
 fn brokers_move_to_encrypted_connections_one_after_the_other() {
     let settings = between_nodes().replace("CONTROLLER:SASL_SSL", "CONTROLLER:PLAINTEXT");
     let mut cluster = Cluster::start(3, Voters::Configured, &settings);
-    cluster.client(1).create_replicated("moving", (1, 3), &[("min.insync.replicas", "2")]);
+    cluster.client(1).create_replicated("moving", 1, 3, &[("min.insync.replicas", "2")]);
     let mut written = 0;
     let mut is_whole = |cluster: &Cluster| {
         cluster.in_sync("moving", 0, 3);

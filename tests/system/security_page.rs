@@ -30,13 +30,13 @@ fn commands(title: &str) -> String {
 
 #[test]
 fn commands_of_the_security_page_make_a_cluster_that_users_can_use() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("temp dir is created");
     if !run_apart("ip link set lo up", folder.path()).status.success() {
         println!("skipped: this system allows no namespaces");
         return;
     }
     let launchers = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../bin");
-    symlink(launchers, folder.path().join("bin")).expect("a writable folder");
+    symlink(launchers, folder.path().join("bin")).expect("the directory is writable");
     let commands = commands("A secured cluster in ten commands");
     let stranger = "sed -i s/alice-secret/guessed/ alice.properties; ! bin/kafka-topics.sh \
                     --bootstrap-server localhost:19092 --command-config alice.properties --list";

@@ -28,7 +28,7 @@ fn under_load_what_was_accepted_is_finished() {
     assert!(setup.data.join(".lock").exists());
 
     let node = setup.start();
-    assert!(!setup.data.join(MARKER).exists(), "the marker vouches for one start");
+    assert!(!setup.data.join(MARKER).exists(), "the marker is removed at startup");
     let recovered: Vec<String> = node
         .output()
         .lines()
@@ -51,7 +51,7 @@ fn waiting_clients_do_not_hold_it_up() {
     for (number, client) in waiting.iter_mut().enumerate() {
         assert!(client.is_answered());
         if number % 2 == 0 {
-            client.send(&fetch_request("quiet", 0, 600_000), 12).expect("sent");
+            client.send(&fetch_request("quiet", 0, 600_000), 12).expect("the send succeeds");
         }
     }
     let begun = Instant::now();

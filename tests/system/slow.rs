@@ -20,12 +20,12 @@ fn idle_and_stalled_connections_are_closed() {
     let mut stalled: Vec<Client> = (0..whole.len())
         .map(|end| {
             let mut client = Client::to(node.address);
-            client.stream.write_all(&whole[..end]).expect("sent");
+            client.stream.write_all(&whole[..end]).expect("the send succeeds");
             client
         })
         .collect();
     for client in &mut stalled {
-        assert!(client.read_to_end().expect("closed").is_empty());
+        assert!(client.read_to_end().expect("the connection closes").is_empty());
     }
     assert!(begun.elapsed() >= Duration::from_millis(1000), "{:?}", begun.elapsed());
     // A connection with occasional requests is not idle, however old it is.
@@ -42,11 +42,11 @@ fn a_client_that_has_said_all_it_wants_still_gets_its_answer() {
     let setup = Setup::new();
     let node = setup.start();
     let mut client = Client::to(node.address);
-    client.send(&ApiVersionsRequest::default(), 0).expect("sent");
+    client.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
     client.stream.shutdown(Shutdown::Write).expect("half closed");
-    let answer = client.receive::<ApiVersionsRequest>(0).expect("an answer");
+    let answer = client.receive::<ApiVersionsRequest>(0).expect("the server responds");
     assert_eq!(answer.error_code, 0);
-    assert!(client.read_to_end().expect("then it is closed").is_empty());
+    assert!(client.read_to_end().expect("the connection closes").is_empty());
     node.stop();
 }
 
@@ -64,16 +64,16 @@ fn stalled_requests_do_not_keep_others_out_of_memory() {
     let stalled: Vec<Client> = (0..16)
         .map(|number| {
             let mut stalled = Client::to(node.address);
-            stalled.stream.write_all(&(4u32 << 20).to_be_bytes()).expect("sent");
-            stalled.stream.write_all(&vec![0; (number % 2) * 40_000]).expect("sent");
+            stalled.stream.write_all(&(4u32 << 20).to_be_bytes()).expect("the send succeeds");
+            stalled.stream.write_all(&vec![0; (number % 2) * 40_000]).expect("the send succeeds");
             stalled
         })
         .collect();
-    let small = client.produce("served", &[b"value"]).expect("served");
+    let small = client.produce("served", &[b"value"]).expect("the server responds");
     assert_eq!(small, Ok(0));
     assert!(!node.output().contains("waiting for memory"), "small requests wait for nobody");
     let value = vec![b'x'; 900_000];
-    assert_eq!(client.produce("served", &[&value]).expect("served"), Ok(1));
+    assert_eq!(client.produce("served", &[&value]).expect("the server responds"), Ok(1));
     node.says("while other requests were waiting for memory");
     drop(stalled);
     node.stop();
@@ -91,13 +91,13 @@ fn long_polls_do_not_keep_others_out_of_memory() {
     client.create_topic("polled", 1, &[]);
     let mut polls: Vec<Client> = (0..40).map(|_| Client::to(node.address)).collect();
     for poll in &mut polls {
-        poll.send(&fetch_request("polled", 0, 60_000), 12).expect("sent");
+        poll.send(&fetch_request("polled", 0, 60_000), 12).expect("the send succeeds");
     }
     let begun = Instant::now();
     let value = vec![b'x'; 31_500];
-    assert_eq!(client.produce("polled", &[&value]).expect("served"), Ok(0));
+    assert_eq!(client.produce("polled", &[&value]).expect("the server responds"), Ok(0));
     for poll in &mut polls {
-        let answer = poll.receive_frame().expect("woken");
+        let answer = poll.receive_frame().expect("the fetch returns");
         assert!(answer.len() > 60);
     }
     assert!(begun.elapsed() < Duration::from_secs(30), "{:?}", begun.elapsed());
@@ -113,7 +113,10 @@ fn unread_responses_time_out() {
     client.create_topic("large", 1, &[]);
     let value = vec![b'x'; 900_000];
     for _ in 0..4 {
-        client.produce("large", &[&value]).expect("an answer").expect("written");
+        client
+            .produce("large", &[&value])
+            .expect("the server responds")
+            .expect("the write succeeds");
     }
     let before = (node.memory(), node.descriptors());
     let mut greedy: Vec<Client> = (0..20).map(|_| Client::to(node.address)).collect();
@@ -121,7 +124,7 @@ fn unread_responses_time_out() {
         // Until the node has accepted the connections, its descriptor count is low too.
         assert!(client.is_answered());
         for _ in 0..20 {
-            client.send(&fetch_request("large", 0, 0), 12).expect("sent");
+            client.send(&fetch_request("large", 0, 0), 12).expect("the send succeeds");
         }
     }
     crate::harness::wait::until_true("greedy connections are given up", || {
@@ -157,13 +160,13 @@ fn large_requests_wait_for_room() {
             .map(|_| {
                 scope.spawn(|| {
                     let mut client = Client::to(node.address);
-                    client.stream.write_all(&request).expect("sent");
-                    client.receive_frame().expect("an answer")
+                    client.stream.write_all(&request).expect("the send succeeds");
+                    client.receive_frame().expect("the server responds")
                 })
             })
             .collect();
         for sender in senders {
-            let answer = sender.join().expect("no panic");
+            let answer = sender.join().expect("no thread panicked");
             assert!(answer.len() > 20);
         }
     });

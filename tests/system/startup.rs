@@ -41,13 +41,13 @@ fn a_taken_port_is_found_before_anything_is_written() {
 fn a_directory_that_cannot_be_written_to() {
     // Use a file instead of a directory, because root can access any directory.
     let setup = Setup::new();
-    fs::write(&setup.data, "not a directory").expect("a writable folder");
+    fs::write(&setup.data, "not a directory").expect("the directory is writable");
     tells(&setup.fail(), &["cannot open log directory"]);
     assert_eq!(fs::read_to_string(&setup.data).expect("still there"), "not a directory");
 
     // A directory in place of a file that must be written.
     let setup = Setup::new();
-    fs::create_dir_all(setup.data.join(".lock")).expect("a writable folder");
+    fs::create_dir_all(setup.data.join(".lock")).expect("the directory is writable");
     tells(&setup.fail(), &["cannot open log directory", ".lock"]);
 
     // A path that is readable but not writable, even for root.
@@ -63,7 +63,7 @@ fn a_directory_of_another_cluster_or_node() {
     let own = fs::read_to_string(&properties).expect("a formatted directory");
 
     let other = setup.folder().join("other");
-    fs::create_dir_all(&other).expect("a writable folder");
+    fs::create_dir_all(&other).expect("the directory is writable");
     let foreign = own
         .lines()
         .map(|line| match line.split_once('=') {
@@ -73,7 +73,7 @@ fn a_directory_of_another_cluster_or_node() {
         })
         .collect::<Vec<_>>()
         .join("\n");
-    fs::write(other.join("meta.properties"), foreign).expect("a writable folder");
+    fs::write(other.join("meta.properties"), foreign).expect("the directory is writable");
     let both = format!("{},{}", setup.data.display(), other.display());
     let setup = setup.set("log.dirs", both);
     tells(&setup.fail(), &["cannot open log directory", "belongs to cluster"]);
@@ -81,7 +81,8 @@ fn a_directory_of_another_cluster_or_node() {
     let setup = setup.set("log.dirs", other.display()).set("node.id", 9);
     tells(&setup.fail(), &["cannot open log directory", "belongs to node 1", "this is node 9"]);
 
-    fs::write(other.join("meta.properties"), "version=1\nnode.id=x\n").expect("a writable folder");
+    fs::write(other.join("meta.properties"), "version=1\nnode.id=x\n")
+        .expect("the directory is writable");
     tells(&setup.fail(), &["cannot open log directory", "meta.properties"]);
 }
 
@@ -91,10 +92,10 @@ fn a_second_process_is_kept_out_and_harms_nothing() {
     let node = setup.start();
     let mut client = Client::to(node.address);
     client.create_topic("kept", 1, &[]);
-    client.produce("kept", &[b"one"]).expect("an answer").expect("written");
+    client.produce("kept", &[b"one"]).expect("the server responds").expect("the write succeeds");
     let second = Setup::new().set("log.dirs", setup.data.display());
     tells(&second.fail(), &["cannot open log directory", ".lock", "another"]);
-    client.produce("kept", &[b"two"]).expect("an answer").expect("written");
+    client.produce("kept", &[b"two"]).expect("the server responds").expect("the write succeeds");
     assert_eq!(client.read_all("kept"), ["one", "two"]);
     node.stop();
     second.start().stop();
@@ -181,7 +182,7 @@ fn a_file_of_zookeeper_days_starts_and_each_old_key_is_explained() {
     assert!(node.output().contains("node 7"), "{}", node.output());
     let mut client = Client::to(node.address);
     client.create_topic("old", 1, &[]);
-    client.produce("old", &[b"works"]).expect("an answer").expect("written");
+    client.produce("old", &[b"works"]).expect("the server responds").expect("the write succeeds");
     assert_eq!(client.read_all("old"), ["works"]);
     node.stop();
     let properties = fs::read_to_string(setup.data.join("meta.properties")).expect("formatted");
@@ -222,7 +223,10 @@ fn two_nodes_on_one_host_need_other_listeners_and_directories_and_nothing_more()
         let mut client = Client::to(node.address);
         client.create_topic("same-name", 1, &[]);
         let text = node.address.to_string();
-        client.produce("same-name", &[text.as_bytes()]).expect("an answer").expect("written");
+        client
+            .produce("same-name", &[text.as_bytes()])
+            .expect("the server responds")
+            .expect("the write succeeds");
         assert_eq!(client.read_all("same-name"), [text]);
     }
     one.stop();
@@ -247,10 +251,10 @@ fn run(launcher: &str, arguments: &[&str], input: &str) -> Output {
     command.args(arguments).current_dir(bin).env("OTTLA_BINARY", env!("CARGO_BIN_EXE_ottla"));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the launcher starts");
-    let mut typed = child.stdin.take().expect("piped");
+    let mut typed = child.stdin.take().expect("stdio is piped");
     typed.write_all(input.as_bytes()).expect("it reads");
     drop(typed);
-    child.wait_with_output().expect("it ends")
+    child.wait_with_output().expect("the process exits")
 }
 
 #[test]
@@ -264,8 +268,8 @@ fn clients_come_by_the_advertised_name_and_are_sent_on_by_it() {
         .set("advertised.listeners", format!("PLAINTEXT://{name}:0"));
     let node = setup.start();
     let output = node.output();
-    let (_, advertised) = output.split_once("(advertised as ").expect("it says so");
-    let (advertised, _) = advertised.split_once(')').expect("it says so");
+    let (_, advertised) = output.split_once("(advertised as ").expect("the output has the address");
+    let (advertised, _) = advertised.split_once(')').expect("the output has the address");
     let (host, port) = advertised.rsplit_once(':').expect("host and port");
     assert_eq!(host, name);
 

@@ -42,7 +42,7 @@ impl<'a> Producer<'a> {
             ..FindCoordinatorRequest::default()
         };
         let coordinator = until("there is a coordinator", || {
-            let found = cluster.client(1).call(&find, 3).expect("an answer");
+            let found = cluster.client(1).call(&find, 3).expect("the server responds");
             (found.error_code == 0).then_some(found.node_id)
         });
         let init = InitProducerIdRequest {
@@ -54,7 +54,7 @@ impl<'a> Producer<'a> {
         };
         let mut client = cluster.client(coordinator);
         until("there is a producer id", || {
-            let given = client.call(&init, 5).expect("an answer");
+            let given = client.call(&init, 5).expect("the server responds");
             let producer_id = given.producer_id;
             let producer_epoch = given.producer_epoch;
             (given.error_code == 0).then_some(Self {
@@ -68,7 +68,7 @@ impl<'a> Producer<'a> {
     }
 
     /// Writes the transaction's first record for this topic to its leader.
-    fn write(&self, (topic, leader): (&str, i32)) {
+    fn write(&self, topic: &str, leader: i32) {
         let mut builder = BatchBuilder::new(BatchOptions {
             producer_id: self.producer_id,
             producer_epoch: self.producer_epoch,
@@ -84,7 +84,7 @@ impl<'a> Producer<'a> {
         };
         let mut client = self.cluster.client(leader);
         until("the record is written", || {
-            let written = client.call(&request, 12).expect("an answer");
+            let written = client.call(&request, 12).expect("the server responds");
             let code = written.responses[0].partition_responses[0].error_code;
             // The leader may not know about the topic yet.
             let again = [
@@ -106,14 +106,15 @@ impl<'a> Producer<'a> {
             committed: true,
             ..EndTxnRequest::default()
         };
-        let ended = self.cluster.client(self.coordinator).call(&request, 5).expect("an answer");
+        let ended =
+            self.cluster.client(self.coordinator).call(&request, 5).expect("the server responds");
         assert_eq!(ended.error_code, 0);
     }
 }
 
 /// Waits until the last stable offset reaches `expected`, which includes markers.
 #[track_caller]
-fn readable(cluster: &Cluster, (topic, leader): (&str, i32), expected: i64) {
+fn readable(cluster: &Cluster, topic: &str, leader: i32, expected: i64) {
     let partition = ListOffsetsPartition { timestamp: -1, ..ListOffsetsPartition::default() };
     let topic = ListOffsetsTopic {
         name: topic.to_owned(),
@@ -129,7 +130,7 @@ fn readable(cluster: &Cluster, (topic, leader): (&str, i32), expected: i64) {
     let mut client = cluster.client(leader);
     let begun = Instant::now();
     until("the transaction has ended", || {
-        let answer = client.call(&request, 4).expect("an answer");
+        let answer = client.call(&request, 4).expect("the server responds");
         (answer.topics[0].partitions[0].offset == expected).then_some(())
     });
     assert!(begun.elapsed() < SOON, "it took {:?}", begun.elapsed());
@@ -160,13 +161,13 @@ fn hung_leader_delays_no_other_partition_of_a_transaction() {
     let (healthy, hung) = others(&cluster, producer.coordinator);
     create(&cluster, "hung", &[hung]);
     create(&cluster, "healthy", &[healthy]);
-    producer.write(("hung", hung));
-    producer.write(("healthy", healthy));
+    producer.write("hung", hung);
+    producer.write("healthy", healthy);
     cluster.signal(hung, Signal::STOP);
     producer.commit();
-    readable(&cluster, ("healthy", healthy), 2);
+    readable(&cluster, "healthy", healthy, 2);
     cluster.signal(hung, Signal::CONT);
-    readable(&cluster, ("hung", hung), 2);
+    readable(&cluster, "hung", hung, 2);
 }
 
 #[test]
@@ -178,20 +179,20 @@ fn partition_that_does_not_replicate_delays_no_other_transaction() {
     create(&cluster, "healthy", &[leader]);
     cluster.in_sync("lagging", 0, 2);
     // From now on the coordinator has a connection to the leader.
-    producers[3].write(("healthy", leader));
+    producers[3].write("healthy", leader);
     producers[3].commit();
-    readable(&cluster, ("healthy", leader), 2);
-    producers[0].write(("lagging", leader));
-    producers[1].write(("healthy", leader));
+    readable(&cluster, "healthy", leader, 2);
+    producers[0].write("lagging", leader);
+    producers[1].write("healthy", leader);
     cluster.signal(hung, Signal::STOP);
     // The leader waits for the hung follower, and the coordinator for the leader.
     producers[0].commit();
     producers[1].commit();
-    readable(&cluster, ("healthy", leader), 4);
+    readable(&cluster, "healthy", leader, 4);
     // The leader first has to ask the coordinator to add the partition to the transaction.
-    producers[2].write(("healthy", leader));
+    producers[2].write("healthy", leader);
     producers[2].commit();
-    readable(&cluster, ("healthy", leader), 6);
+    readable(&cluster, "healthy", leader, 6);
     cluster.signal(hung, Signal::CONT);
-    readable(&cluster, ("lagging", leader), 2);
+    readable(&cluster, "lagging", leader, 2);
 }

@@ -40,7 +40,7 @@ pub fn remove(cluster: &Cluster, id: i32) {
 #[test]
 fn quorum_moves_to_another_node() {
     let mut cluster = Cluster::start(3, Voters::InLog, "");
-    cluster.client(1).create_replicated(TOPIC, (1, 3), &[("min.insync.replicas", "2")]);
+    cluster.client(1).create_replicated(TOPIC, 1, 3, &[("min.insync.replicas", "2")]);
     let fourth = cluster.join();
     assert_eq!(directory(&cluster.quorum().current_voters, fourth), None);
     add(&cluster, fourth);
@@ -51,24 +51,24 @@ fn quorum_moves_to_another_node() {
     let quorum = cluster.quorum();
     assert_eq!(quorum.current_voters.len(), 3);
     assert_eq!(directory(&quorum.current_voters, former), None);
-    cluster.client(former).create_replicated("after", (1, 3), &[]);
+    cluster.client(former).create_replicated("after", 1, 3, &[]);
     cluster.stop(former);
     let other = cluster.active_controller();
     cluster.kill(other);
     // Two of three voters are left.
     let next = (1..=4).find(|id| ![former, other].contains(id)).expect("two nodes run");
-    cluster.client(next).create_replicated("at-last", (1, 2), &[]);
+    cluster.client(next).create_replicated("at-last", 1, 2, &[]);
 }
 
 /// The old voter, whose state was on the lost disk, counts toward the quorum until it is removed.
 #[test]
 fn node_without_its_disk_takes_its_place_again() {
     let mut cluster = Cluster::start(3, Voters::InLog, "");
-    cluster.client(1).create_replicated(TOPIC, (1, 3), &[("min.insync.replicas", "2")]);
+    cluster.client(1).create_replicated(TOPIC, 1, 3, &[("min.insync.replicas", "2")]);
     let mut client = cluster.client(cluster.leader(TOPIC, 0));
     for value in ["one", "two"] {
         until("a record is written", || {
-            client.produce(TOPIC, &[value.as_bytes()]).expect("an answer").ok()
+            client.produce(TOPIC, &[value.as_bytes()]).expect("the server responds").ok()
         });
     }
     let lost = cluster.leader(TOPIC, 0);
@@ -87,7 +87,7 @@ fn node_without_its_disk_takes_its_place_again() {
     cluster.lead(TOPIC, lost);
     assert_eq!(cluster.client(lost).read_all(TOPIC), ["one", "two"]);
     cluster.stop(others[0]);
-    cluster.client(lost).create_replicated("after", (1, 2), &[]);
+    cluster.client(lost).create_replicated("after", 1, 2, &[]);
 }
 
 /// A lost voter is replaced using a copy of the surviving controller's metadata log, as described
@@ -96,9 +96,11 @@ fn node_without_its_disk_takes_its_place_again() {
 fn quorum_is_restored_from_its_last_controller() {
     const LOG: &str = "__cluster_metadata-0";
     let mut cluster = Cluster::start(3, Voters::InLog, "");
-    cluster.client(1).create_replicated(TOPIC, (1, 3), &[]);
+    cluster.client(1).create_replicated(TOPIC, 1, 3, &[]);
     let mut client = cluster.client(cluster.leader(TOPIC, 0));
-    until("a record is written", || client.produce(TOPIC, &[b"one"]).expect("an answer").ok());
+    until("a record is written", || {
+        client.produce(TOPIC, &[b"one"]).expect("the server responds").ok()
+    });
     cluster.in_sync(TOPIC, 0, 3);
     let lost = directory(&cluster.quorum().current_voters, 2).expect("a voter");
     for id in 1..=3 {
@@ -125,7 +127,7 @@ fn quorum_is_restored_from_its_last_controller() {
             format!("{line}\n")
         }
     });
-    fs::write(&properties, renamed.collect::<String>()).expect("written");
+    fs::write(&properties, renamed.collect::<String>()).expect("the write succeeds");
     cluster.start_together(&[2, 3]);
     until("the topic is there", || cluster.partition(TOPIC, 0));
     // The partition has no leader if its last known leader was on a lost disk.

@@ -41,7 +41,7 @@ fn console_consumer_prints_windowed_counts() {
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis();
     let start = i64::try_from(now).expect("a time") / WINDOW_MS * WINDOW_MS;
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let counting = runtime.block_on(async {
         write(&address, &[("linux", start), ("linux", start + 1_500), ("android", start + 1_999)])
             .await;
@@ -62,7 +62,7 @@ fn console_consumer_prints_windowed_counts() {
             .spawn()
             .expect("sh can be started"),
     );
-    let output = BufReader::new(consumer.0.stdout.take().expect("piped"));
+    let output = BufReader::new(consumer.0.stdout.take().expect("stdio is piped"));
     let (printed, lines) = mpsc::channel();
     // The receiver is gone once the test has seen enough.
     thread::spawn(move || {
@@ -85,10 +85,15 @@ fn console_consumer_prints_windowed_counts() {
 }
 
 async fn write(address: &str, records: &[(&str, i64)]) {
-    let producer = Producer::new(ProducerConfig::new(address)).expect("valid");
+    let producer = Producer::new(ProducerConfig::new(address)).expect("the config is valid");
     for (system, time) in records {
         let record = ProducerRecord::new("access_log", (*system).to_owned()).with_timestamp(*time);
-        producer.send(record).await.expect("taken").await.expect("written");
+        producer
+            .send(record)
+            .await
+            .expect("the record is queued")
+            .await
+            .expect("the write succeeds");
     }
 }
 
@@ -104,11 +109,12 @@ fn count(address: &str, folder: &Path) -> KafkaStreams {
     let builder = StreamsBuilder::new(&config);
     let log: KStream<Option<String>, String> = builder.stream("access_log");
     log.group_by(|_, system| system.to_owned())
-        .windowed_by(TimeWindows::of_size_with_no_grace(WINDOW_MS).expect("valid"))
+        .windowed_by(TimeWindows::of_size_with_no_grace(WINDOW_MS).expect("the input is valid"))
         .count()
         .to_stream()
         .to("os-check");
-    let streams = KafkaStreams::new(&builder.build().expect("valid"), config).expect("valid");
-    streams.start().expect("started");
+    let streams = KafkaStreams::new(&builder.build().expect("the config is valid"), config)
+        .expect("the config is valid");
+    streams.start().expect("startup succeeds");
     streams
 }

@@ -37,7 +37,7 @@ fn runs(worker: &Part, connector: &str) -> bool {
 
 /// Returns the statuses of task 0 of the connector `views`, oldest first.
 fn task_statuses(setup: &Setup) -> Vec<String> {
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     let settings = at(&setup.address().to_string());
     let mut statuses = runtime.block_on(records::read(&settings, "connect-status"));
     statuses.retain(|record| record.key_str() == Some("status-task-views-0"));
@@ -106,7 +106,8 @@ fn errors_do_not_reveal_variable_values() {
     for key in ["producer.override.linger.ms", "tasks.max"] {
         for path in ["/connector-plugins/FileStreamSource/config/validate", "/connectors/c/config"]
         {
-            let (status, answer) = worker.ask("PUT", path, &config(key)).expect("an answer");
+            let (status, answer) =
+                worker.ask("PUT", path, &config(key)).expect("the server responds");
             assert!(
                 answer.contains(key) && !answer.contains("s3cret"),
                 "{path}: {status} {answer}"
@@ -124,7 +125,7 @@ fn workers_that_other_machines_reach_give_away_named_files_alone() {
     let setup = Setup::new().set("group.initial.rebalance.delay.ms", 0);
     let _node = setup.start();
     let shared = setup.folder().join("shared");
-    std::fs::create_dir(&shared).expect("a writable folder");
+    std::fs::create_dir(&shared).expect("the directory is writable");
     let config = |file: &str| {
         let file = setup.folder().join(file);
         format!(
@@ -143,7 +144,7 @@ fn workers_that_other_machines_reach_give_away_named_files_alone() {
         shared.display()
     );
     worker.start();
-    until_true("what was there goes on", || runs(&worker, "earlier"));
+    until_true("the existing connector still runs", || runs(&worker, "earlier"));
     assert!(worker.process.output().contains("would not allow for a new connector"));
     worker.told("PUT", "/connectors/new/config", &config("shared/lines"));
     until_true("the task runs", || runs(&worker, "new"));
@@ -163,7 +164,7 @@ fn workers_that_other_machines_reach_give_away_named_files_alone() {
         ("POST", "/connectors/new/tasks", format!("[{}]", config("secret")), paths),
         ("PUT", "/connectors/mirror/config", mirror, "oauthbearer.allowed.urls"),
     ] {
-        let (status, answer) = worker.ask(method, path, &body).expect("an answer");
+        let (status, answer) = worker.ask(method, path, &body).expect("the server responds");
         let is_refused = status == 400 && answer.contains(reason);
         assert!(is_refused, "{method} {path}: {status} {answer}");
     }

@@ -56,7 +56,7 @@ impl SeparateRoles {
     }
 
     fn take(&mut self, id: i32) -> Node {
-        self.nodes.remove(&id).expect("it runs")
+        self.nodes.remove(&id).expect("it is running")
     }
 
     fn client(&self, id: i32) -> Client {
@@ -93,7 +93,7 @@ impl SeparateRoles {
 
     fn write(&self, topic: &str, values: &[&[u8]]) {
         until("records are written", || {
-            self.client(1).produce(topic, values).expect("an answer").ok()
+            self.client(1).produce(topic, values).expect("the server responds").ok()
         });
     }
 
@@ -102,7 +102,7 @@ impl SeparateRoles {
         self.take(2).stop();
         until_true("broker 1 is the ISR", || self.partition("t").isr_nodes == [1]);
         self.take(1).kill();
-        fs::remove_dir_all(self.setups[&1].data.join("t-0")).expect("removed");
+        fs::remove_dir_all(self.setups[&1].data.join("t-0")).expect("the removal succeeds");
         self.start_together(&[2]);
         self.start_together(&[1]);
     }
@@ -166,7 +166,7 @@ fn new_replica_joins_the_isr_when_the_log_starts_inside_a_batch() {
     cluster.client(1).delete_records("t", 3);
     let file = cluster.setups[&1].folder().join("move.json");
     let text = r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2]}]}"#;
-    fs::write(&file, text).expect("written");
+    fs::write(&file, text).expect("the write succeeds");
     let file = file.display().to_string();
     cluster.tool(&["reassign-partitions", "--execute", "--reassignment-json-file", &file]);
     until_true("both replicas are in sync", || cluster.partition("t").isr_nodes.len() == 2);
@@ -179,7 +179,7 @@ fn broker_that_replaces_a_drained_one_is_not_cordoned() {
     cluster.take(2).stop();
     cluster.tool(&["cluster", "unregister", "--id", "2"]);
     cluster.start_together(&[2]);
-    cluster.client(1).create_replicated("t", (1, 2), &[]);
+    cluster.client(1).create_replicated("t", 1, 2, &[]);
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn running_broker_without_the_inter_broker_listener_is_reported() {
 fn rename_listener(setup: &mut Setup) {
     let file = setup.folder().join("server.properties");
     let text = fs::read_to_string(&file).expect("a configuration");
-    fs::write(&file, text.replace("PLAINTEXT://", "INTERNAL://")).expect("written");
+    fs::write(&file, text.replace("PLAINTEXT://", "INTERNAL://")).expect("the write succeeds");
     setup.change("inter.broker.listener.name", "INTERNAL");
     setup.change("listener.security.protocol.map", "INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT");
 }
@@ -207,7 +207,7 @@ fn restart_all_with(voters: Voters, edit: impl Fn(String) -> String) {
     for id in 1..=3 {
         cluster.kill(id);
         let text = fs::read_to_string(cluster.file(id)).expect("a configuration");
-        fs::write(cluster.file(id), edit(text)).expect("written");
+        fs::write(cluster.file(id), edit(text)).expect("the write succeeds");
     }
     cluster.start_together(&[1, 2, 3]);
     cluster.client(1).create_topic("t", 1, &[]);

@@ -70,7 +70,7 @@ pub struct Page {
 impl Page {
     /// Returns the page's visible text, without tags and with whitespace collapsed.
     pub fn text(&self) -> String {
-        let text = Regex::new("<[^>]*>").expect("valid").replace_all(&self.html, " ");
+        let text = Regex::new("<[^>]*>").expect("the regex is valid").replace_all(&self.html, " ");
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         text.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&amp;", "&")
     }
@@ -172,12 +172,14 @@ impl Browser {
             request = request.header(*name, *value);
         }
         let request = request.body(body.into()).expect("a valid request");
-        let runtime =
-            runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime = runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .expect("the runtime starts");
         let tls = self.tls.as_ref();
         let authority = self.address.to_string();
         let answer = runtime.block_on(exchange_over(tls, &authority, request, ANSWER));
-        let (head, body) = answer.expect("the console answers").into_parts();
+        let (head, body) = answer.expect("the server responds").into_parts();
         if let Some(cookie) = head.headers.get("Set-Cookie").and_then(|line| line.to_str().ok()) {
             cookie.split(';').next().unwrap_or_default().clone_into(&mut self.cookie);
         }

@@ -28,7 +28,7 @@ fn cluster_with_orders(runtime: &Runtime) -> (Cluster, Browser) {
     let assignment = ["--create", "--topic", "orders", "--replica-assignment", "1:2,2:3,3:1"];
     cluster.retry_tool(1, "topics", &assignment);
     let record = |number: usize| {
-        let partition = i32::try_from(number % 3).expect("small");
+        let partition = i32::try_from(number % 3).expect("the number is in range");
         ProducerRecord::new("orders", format!("{number:0500}")).with_partition(partition)
     };
     let settings = records::at(&cluster.bootstrap());
@@ -69,12 +69,12 @@ fn await_no_throttle(cluster: &Cluster) {
 
 #[test]
 fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_records() {
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     let (mut cluster, _) = cluster_with_orders(&runtime);
     // Looking up a coordinator creates __consumer_offsets.
     let _ = cluster.try_tool("consumer-groups", &["--describe", "--group", "none"]);
     until("there is an internal topic", || cluster.partition("__consumer_offsets", 2));
-    cluster.client(1).create_replicated("wide", (1, 3), &[]);
+    cluster.client(1).create_replicated("wide", 1, 3, &[]);
     let drain = ["drain", "--id", "3"];
     until_true("the drain is refused", || {
         let planned = cluster.try_tool("cluster", &[&drain[..], &["--dry-run"]].concat());
@@ -102,7 +102,7 @@ fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_rec
     ]);
     let mut slow = command.stdout(Stdio::piped()).spawn().expect("the tool starts");
     let mut lines =
-        BufReader::new(slow.stdout.take().expect("piped")).lines().map_while(Result::ok);
+        BufReader::new(slow.stdout.take().expect("stdio is piped")).lines().map_while(Result::ok);
     let progress = lines.find(|line| line.contains("% of "));
     slow.kill().expect("killed");
     slow.wait().expect("ended");
@@ -127,7 +127,7 @@ fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_rec
 
 #[test]
 fn partitions_move_from_the_console_and_a_dead_broker_is_drained() {
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     let (mut cluster, mut browser) = cluster_with_orders(&runtime);
     browser.await_text("/brokers", "3 voters").says("rack-2").says("active controller");
     browser.get("/brokers?id=2").says("orders 1 leader 2, 3");
@@ -172,8 +172,8 @@ fn partitions_move_from_the_console_and_a_dead_broker_is_drained() {
         "--bootstrap-server",
         &cluster.bootstrap(),
     ]);
-    let warning =
-        String::from_utf8(unregister.output().expect("the tool starts").stderr).expect("text");
+    let warning = String::from_utf8(unregister.output().expect("the tool starts").stderr)
+        .expect("valid text");
     assert!(warning.contains("broker 3 still has 2 replicas, of orders"), "{warning}");
     browser.await_text("/brokers", "Broker 3 not registered");
     let drain = "/brokers?id=3&show=drain";
@@ -264,18 +264,22 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
 
 #[test]
 fn an_aborted_transaction_lets_readers_go_on_and_fences_its_producer() {
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     let setup = with_console(Setup::new());
     let node = setup.start();
     let settings = records::at(&setup.address().to_string());
     let own = ("transactional.id".to_owned(), "pay/<b>".to_owned());
-    let config = ProducerConfig::from_pairs(settings.iter().cloned().chain([own])).expect("valid");
+    let config = ProducerConfig::from_pairs(settings.iter().cloned().chain([own]))
+        .expect("the config is valid");
     let producer = runtime.block_on(async {
-        let producer = Producer::new(config).expect("a producer");
+        let producer = Producer::new(config).expect("the config is valid");
         producer.init_transactions().await.expect("an id");
-        producer.begin_transaction().expect("begun");
-        let delivery = producer.send(ProducerRecord::new("payments", "open")).await.expect("room");
-        delivery.await.expect("written");
+        producer.begin_transaction().expect("the transaction begins");
+        let delivery = producer
+            .send(ProducerRecord::new("payments", "open"))
+            .await
+            .expect("the record is queued");
+        delivery.await.expect("the write succeeds");
         records::write(&settings, vec![ProducerRecord::new("payments", "behind")]).await;
         producer
     });
@@ -326,15 +330,18 @@ fn a_transaction_that_hangs_is_aborted_only_by_a_user_who_sees_all_transactional
     let request = produce_request("payments", batch.build().expect("a batch").freeze());
     // In later versions, the broker adds the partition to the transaction itself.
     let request = ProduceRequest { transactional_id: Some("gone".to_owned()), ..request };
-    let response = client.call(&request, 11).expect("answered");
+    let response = client.call(&request, 11).expect("the server responds");
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
-    client.produce("payments", &[b"behind"]).expect("answered").expect("written");
+    client
+        .produce("payments", &[b"behind"])
+        .expect("the server responds")
+        .expect("the write succeeds");
 
     let tools = Tools::at(&setup, setup.address().port(), "");
     let acl = |change| {
         let others = ["--allow-principal", "User:other", "--operation", "Describe", "--force"];
         let arguments = [&[change, "--transactional-id", "*"][..], &others].concat();
-        tools.run("acls", &arguments).expect("changed");
+        tools.run("acls", &arguments).expect("the change succeeds");
     };
     let mut browser = Browser::new(address(&setup));
     let page = "/transactions?topic=payments&partition=0&offset=0";
@@ -345,7 +352,9 @@ fn a_transaction_that_hangs_is_aborted_only_by_a_user_who_sees_all_transactional
 
     acl("--remove");
     browser.await_text("/transactions", "payments-0 0 2");
-    let found = tools.run("transactions", &["find-hanging", "--topic", "payments"]).expect("ran");
+    let found = tools
+        .run("transactions", &["find-hanging", "--topic", "payments"])
+        .expect("the tool succeeds");
     assert!(found.split_whitespace().any(|word| word == "77"), "{found}");
     browser.get("/").says("of producer 77 blocks consumers of payments-0");
     browser.get(page).says("discards what the transaction has written to payments-0");
@@ -353,7 +362,8 @@ fn a_transaction_that_hangs_is_aborted_only_by_a_user_who_sees_all_transactional
     browser.post(page, "abort-hanging", &[]).says("--partition 0 --start-offset 0");
     browser.await_text("/transactions", "No hanging transactions");
     let settings = records::at(&setup.address().to_string());
-    let read = Runtime::new().expect("a runtime").block_on(records::read(&settings, "payments"));
+    let read =
+        Runtime::new().expect("the runtime starts").block_on(records::read(&settings, "payments"));
     let values: Vec<_> = read.iter().map(|one| records::text(one.value.as_ref())).collect();
     assert_eq!(values, ["behind"]);
 }

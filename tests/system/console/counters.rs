@@ -28,18 +28,18 @@ fn of_partition(
         unknown_tagged_fields: asked,
         ..Default::default()
     };
-    let mut response = client.call(&request, 6).expect("answered");
+    let mut response = client.call(&request, 6).expect("the server responds");
     response.topics.remove(0).partitions.remove(0).unknown_tagged_fields
 }
 
 /// Returns the tagged fields of the DescribeCluster response.
 fn of_node(client: &mut Client, asked: Vec<RawTaggedField>) -> Vec<RawTaggedField> {
     let request = DescribeClusterRequest { unknown_tagged_fields: asked, ..Default::default() };
-    client.call(&request, 0).expect("answered").unknown_tagged_fields
+    client.call(&request, 0).expect("the server responds").unknown_tagged_fields
 }
 
 fn told<A: Addition>(fields: &[RawTaggedField]) -> A {
-    A::find(fields).expect("well-formed").expect("told")
+    A::find(fields).expect("well-formed").expect("the tagged field is present")
 }
 
 #[test]
@@ -56,7 +56,10 @@ fn rates_and_notes_are_told_only_to_clients_that_ask() {
     let mut client = Client::to(node.address);
     client.create_topic("orders", 2, &[]);
     let tools = Tools::at(&setup, setup.address().port(), "");
-    client.produce("orders", &[b"a", b"b", b"c"]).expect("answered").expect("written");
+    client
+        .produce("orders", &[b"a", b"b", b"c"])
+        .expect("the server responds")
+        .expect("the write succeeds");
     assert_eq!(client.read_all("orders").len(), 3);
 
     assert!(of_partition(&mut client, "orders", Vec::new()).is_empty());
@@ -83,8 +86,11 @@ fn rates_and_notes_are_told_only_to_clients_that_ask() {
     browser.post(page, "add", &[("total", "3")]).says("--partitions 3").says("2 broker 1");
 
     let quota = ["--alter", "--client", "system", "--add-config", "producer_byte_rate=1000"];
-    tools.run("configs", &quota).expect("set");
-    client.produce("orders", &[&[0; 100_000]]).expect("answered").expect("written");
+    tools.run("configs", &quota).expect("the change succeeds");
+    client
+        .produce("orders", &[&[0; 100_000]])
+        .expect("the server responds")
+        .expect("the write succeeds");
     let asked = vec![NodeReport::question()];
     let report: NodeReport = told(&of_node(&mut Client::to(node.address), asked));
     let [held] = &report.throttled[..] else { panic!("{report:?}") };
@@ -97,13 +103,13 @@ fn activity_shows_changes_and_refusals_to_users_who_may_describe_the_cluster() {
     let node = setup.start();
     let admin = tools_of(&setup, "admin");
     let bob = tools_of(&setup, "bob");
-    admin.create_topic("orders").expect("created");
+    admin.create_topic("orders").expect("creation succeeds");
     node.says("resource=\"Topic:orders\" change=\"create, partitions: 1, replicas: 1\" principal=\"User:admin\"");
     admin
         .run("configs", &["--alter", "--topic", "orders", "--add-config", "retention.ms=7654321"])
-        .expect("set");
+        .expect("the change succeeds");
     let user = ["--alter", "--user", "carol", "--add-config", "SCRAM-SHA-512=[password=xyzzy]"];
-    admin.run("configs", &user).expect("set");
+    admin.run("configs", &user).expect("the change succeeds");
     for _ in 0..2 {
         bob.create_topic("bobs").expect_err("not allowed");
     }

@@ -89,7 +89,7 @@ fn session_of_a_removed_user_ends_before_its_next_change() {
     let mut ann = Browser::logged_in(address(&setup), "ann");
     ann.get("/security");
     let removal = ["--alter", "--user", "ann", "--delete-config", "SCRAM-SHA-512"];
-    admin.run("configs", &removal).expect("removed");
+    admin.run("configs", &removal).expect("the removal succeeds");
 
     let fields = [("user", "ann"), ("password", "back-again"), ("mechanism", "SCRAM-SHA-512")];
     ann.post("/security", "set-user", &fields).says("Log in").lacks("Log out");
@@ -131,7 +131,7 @@ fn behind_a_proxy_the_cookie_has_its_path_and_clients_have_their_own_addresses()
     let node = setup.start();
     let mut browser = Browser::new(address(&setup));
     let Page { headers, .. } = browser.get("/kafka/login");
-    let cookie = headers["Set-Cookie"].to_str().expect("text");
+    let cookie = headers["Set-Cookie"].to_str().expect("valid text");
     assert!(cookie.contains("; Path=/kafka;"), "{cookie}");
 
     let headers =
@@ -147,13 +147,13 @@ fn live_views_are_limited_for_each_user_across_sessions() {
     let setup = with_logins(with_console(Setup::new()));
     let _node = setup.start();
     let admin = tools_of(&setup, "admin");
-    admin.create_topic("orders").expect("created");
+    admin.create_topic("orders").expect("creation succeeds");
     let acl =
         ["--add", "--allow-principal", "User:bob", "--operation", "Read", "--topic", "orders"];
     admin.run("acls", &acl).expect("added");
     let open = |browser: &Browser| {
         let stream = TcpStream::connect(address(&setup)).expect("a connection");
-        open_request(stream, LIVE, &browser.cookie).expect("a response")
+        open_request(stream, LIVE, &browser.cookie).expect("the server responds")
     };
     let first = Browser::logged_in(address(&setup), "admin");
     let mut held: Vec<_> = (0..32).map(|_| open(&first)).collect();
@@ -189,7 +189,7 @@ fn masks_apply_inside_the_envelopes_of_connect_and_debezium() {
     client.create_topic("people", 1, &[]);
     let value =
         br#"{"payload":{"before":{"email":"xyzzy"},"after":{"email":"xyzzy","city":"Graz"}}}"#;
-    client.produce("people", &[value]).expect("a response").expect("written");
+    client.produce("people", &[value]).expect("the server responds").expect("the write succeeds");
     let mut browser = Browser::new(address(&setup));
     browser.await_text("/topics/people/record?partition=0&offset=0", "Graz").lacks("xyzzy");
 }

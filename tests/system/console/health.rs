@@ -52,10 +52,10 @@ fn commit(
         let offsets =
             [(partition.clone(), OffsetAndMetadata { offset, ..OffsetAndMetadata::default() })];
         for group in groups {
-            admin.alter_group_offsets(group, &offsets).await.expect("answered")[0]
+            admin.alter_group_offsets(group, &offsets).await.expect("the server responds")[0]
                 .1
                 .clone()
-                .expect("committed");
+                .expect("the commit succeeds");
         }
     });
 }
@@ -80,7 +80,8 @@ fn status_and_overview_follow_brokers_that_die_and_come_back() {
     let page = browser.await_text("/", lost);
     page.says("Broker 3 is fenced").lacks("All is well");
     assert!(page.html.contains("href=\"/topics/alone/partitions\""));
-    let json: Value = serde_json::from_str(&status(cluster.setup(1), &["--json"]).1).expect("JSON");
+    let json: Value =
+        serde_json::from_str(&status(cluster.setup(1), &["--json"]).1).expect("valid JSON");
     assert_eq!(
         (&json["status"], &json["findings"][0]["rule"]),
         (&"needs-person".into(), &"no-leader".into())
@@ -101,8 +102,13 @@ fn status_and_overview_follow_brokers_that_die_and_come_back() {
 fn status_says_what_it_could_not_look_at() {
     let setup = with_logins(with_console(Setup::new()));
     let node = setup.start();
-    assert!(tools_of(&setup, "admin").run("status", &[]).expect("well").contains("All is well"));
-    let limited = tools_of(&setup, "alice").run("status", &[]).expect("no fault");
+    assert!(
+        tools_of(&setup, "admin")
+            .run("status", &[])
+            .expect("the status check passes")
+            .contains("All is well")
+    );
+    let limited = tools_of(&setup, "alice").run("status", &[]).expect("the status check passes");
     assert!(limited.contains("NOT CHECKED disks") && !limited.contains("All is well"), "{limited}");
     Browser::logged_in(address(&setup), "alice")
         .get("/")
@@ -125,7 +131,7 @@ fn group_of_any_id_shows_its_lag_and_is_reset_and_deleted() {
     const ID: &str = "../<img src=x>";
     let setup = with_console(Setup::new());
     let _node = setup.start();
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     Client::to(setup.address().into()).create_topic("orders", 2, &[]);
     // Ten records, an hour apart; the last is half an hour old.
     let begun_ms = now_ms() - 19 * HOUR_MS / 2;
@@ -193,10 +199,13 @@ fn group_of_any_id_shows_its_lag_and_is_reset_and_deleted() {
 fn members_are_shown_with_the_cause_of_the_rebalance_and_keep_a_reset_off() {
     let setup = with_console(Setup::new()).set("group.initial.rebalance.delay.ms", 0);
     let _node = setup.start();
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     let mut client = Client::to(setup.address().into());
     client.create_topic("orders", 1, &[]);
-    client.produce("orders", &[b"a", b"b", b"c"]).expect("answered").expect("written");
+    client
+        .produce("orders", &[b"a", b"b", b"c"])
+        .expect("the server responds")
+        .expect("the write succeeds");
     let mut browser = Browser::new(address(&setup));
     for protocol in ["classic", "consumer"] {
         commit(&runtime, &setup, &[protocol.to_owned()], &TopicPartition::new("orders", 0), 1);
@@ -211,14 +220,15 @@ fn members_are_shown_with_the_cause_of_the_rebalance_and_keep_a_reset_off() {
             records::at(&setup.address().to_string()).into_iter().chain(own),
         );
         let mut consumer = runtime.block_on(async {
-            let mut consumer = Consumer::new(config.expect("good properties")).expect("a consumer");
+            let mut consumer =
+                Consumer::new(config.expect("the config is valid")).expect("a consumer");
             consumer.subscribe(["orders"]).await.expect("subscribed");
             consumer
         });
         until_true("the member reads", || {
             !runtime
                 .block_on(consumer.poll(Duration::from_millis(100)))
-                .expect("readable")
+                .expect("the poll succeeds")
                 .is_empty()
         });
         let path = format!("/groups?id={protocol}");
@@ -229,7 +239,7 @@ fn members_are_shown_with_the_cause_of_the_rebalance_and_keep_a_reset_off() {
             .lacks("Delete the group");
         assert!(page.html.contains("disabled>Reset offsets"));
         browser.post(&path, "reset", &[("to", "oldest")]).says("lag 2").lacks("--to-earliest");
-        runtime.block_on(consumer.close(WAIT_TIMEOUT)).expect("closed");
+        runtime.block_on(consumer.close(WAIT_TIMEOUT)).expect("close succeeds");
         browser.await_text(&path, "app left");
         browser.post(&path, "reset", &[("to", "oldest")]).says("lag 3");
     }
@@ -240,11 +250,15 @@ fn share_group_is_reset_and_loses_its_offsets_in_sight_of_activity() {
     let setup = with_console(Setup::new());
     let _node = setup.start();
     Client::to(setup.address().into()).create_topic("jobs", 1, &[]);
-    Runtime::new().expect("a runtime").block_on(async {
+    Runtime::new().expect("the runtime starts").block_on(async {
         let config = ClientConfig::new(&setup.address().to_string());
         let admin = Admin::new(ottla_client::Cluster::new(config).expect("a client"));
         let offsets = [(TopicPartition::new("jobs", 0), 0)];
-        admin.alter_share_group_offsets("workers", &offsets).await.expect("answered").expect("set");
+        admin
+            .alter_share_group_offsets("workers", &offsets)
+            .await
+            .expect("the server responds")
+            .expect("the change succeeds");
     });
     let mut browser = Browser::new(address(&setup));
     browser.await_text("/groups?id=workers", "Delete the offsets");

@@ -43,13 +43,13 @@ pub struct State {
 impl Provider {
     pub fn start() -> Provider {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let port = listener.local_addr().expect("bound").port();
+        let port = listener.local_addr().expect("the socket is bound").port();
         let address = SocketAddrV4::new(Ipv4Addr::LOCALHOST, port);
         let state = Arc::new(Mutex::new(State::default()));
         let shared = Arc::clone(&state);
         let thread = thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let mut state = shared.lock().expect("no panic");
+                let mut state = shared.lock().expect("no thread panicked");
                 if state.has_stopped {
                     return;
                 }
@@ -65,7 +65,7 @@ impl Provider {
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no panic")
+        self.state.lock().expect("no thread panicked")
     }
 }
 
@@ -93,7 +93,7 @@ pub fn unsigned_token(user: &str, seconds: f64) -> String {
 }
 
 fn signed() -> Value {
-    serde_json::from_str(SIGNED).expect("JSON")
+    serde_json::from_str(SIGNED).expect("valid JSON")
 }
 
 impl State {

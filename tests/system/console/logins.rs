@@ -41,7 +41,7 @@ fn with_provider(provider: &Provider) -> Setup {
 
 fn header<'p>(page: &'p Page, name: &str) -> &'p str {
     let value = page.headers.get(name).unwrap_or_else(|| panic!("no {name}: {}", page.html));
-    value.to_str().expect("text")
+    value.to_str().expect("valid text")
 }
 
 /// The provider's response to a login.
@@ -58,7 +58,7 @@ impl Browser {
         let page = header(&away, "Location").strip_prefix(&provider.url()).expect("the provider");
         let page = format!("{page}&user={user}&seconds={seconds}");
         let answer = Browser::new(provider.address).send(Method::GET, &page, &[], String::new());
-        let back: Value = serde_json::from_str(&answer.html).expect("JSON");
+        let back: Value = serde_json::from_str(&answer.html).expect("valid JSON");
         let text = |name: &str| back[name].as_str().expect(&answer.html).to_owned();
         Back { to: text("to"), state: text("state"), code: text("code") }
     }
@@ -208,7 +208,7 @@ fn delegation_tokens_log_in_over_https_with_the_permissions_of_their_owner() {
     ];
     let trust = BTreeMap::from(trust.map(|(key, value)| (key.to_owned(), value.to_owned())));
     let mut browser = Browser::new(at);
-    browser.tls = Some(ClientTls::load(&tls_settings(trust)).expect("valid"));
+    browser.tls = Some(ClientTls::load(&tls_settings(trust)).expect("the config is valid"));
     let first = browser.send(Method::GET, "/", &[], String::new());
     assert!(header(&first, "Set-Cookie").ends_with("; Secure"));
     browser.log_in(id, hmac).says("The user or the password is wrong.");

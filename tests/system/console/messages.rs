@@ -23,7 +23,11 @@ use crate::harness::wait::until;
 const CONDITION: &str = "value.total > 200 and value.country = 'AT'";
 
 fn block_on<T>(work: impl Future<Output = T>) -> T {
-    runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(work)
+    runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .expect("the runtime starts")
+        .block_on(work)
 }
 
 pub(super) fn write(setup: &Setup, records: impl IntoIterator<Item = ProducerRecord>) {
@@ -44,13 +48,16 @@ fn orders(numbers: std::ops::Range<i64>, start_ms: i64) -> impl Iterator<Item = 
 
 /// Returns the order numbers in `text`, in order of appearance.
 fn numbers(text: &str) -> Vec<i64> {
-    let keys = Regex::new(r"order#(\d+)").expect("valid");
+    let keys = Regex::new(r"order#(\d+)").expect("the regex is valid");
     keys.captures_iter(text).map(|found| found[1].parse().expect("a number")).collect()
 }
 
 /// Returns the URL in the first attribute that matches `pattern`.
 fn address_in(page: &Page, pattern: &str) -> Option<String> {
-    Some(Regex::new(pattern).expect("valid").captures(&page.html)?[1].replace("&amp;", "&"))
+    Some(
+        Regex::new(pattern).expect("the regex is valid").captures(&page.html)?[1]
+            .replace("&amp;", "&"),
+    )
 }
 
 /// Loads a page together with the events that continue its search.
@@ -79,7 +86,8 @@ fn all_pages(browser: &mut Browser, first: &str) -> Vec<i64> {
 fn events_until(setup: &Setup, path: &str, expected: &str) -> (String, String) {
     let mut stream = TcpStream::connect(address(setup)).expect("the console listens");
     stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a timeout");
-    write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", address(setup)).expect("sent");
+    write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", address(setup))
+        .expect("the send succeeds");
     let mut text = String::new();
     let mut position = String::new();
     for line in BufReader::new(stream).lines() {
@@ -162,14 +170,15 @@ fn aborted_records_are_hidden_unless_asked_for_and_markers_end_no_search() {
         let pairs =
             [("bootstrap.servers", node.address.to_string()), ("transactional.id", "t".to_owned())];
         let producer =
-            Producer::new(ProducerConfig::from_pairs(pairs).expect("valid")).expect("a producer");
+            Producer::new(ProducerConfig::from_pairs(pairs).expect("the config is valid"))
+                .expect("a producer");
         producer.init_transactions().await.expect("ready");
         for (numbers, commits) in
             [(0..2, true), (2..600, false), (600..601, true), (601..602, false)]
         {
-            producer.begin_transaction().expect("begun");
+            producer.begin_transaction().expect("the transaction begins");
             for order in orders(numbers, now_ms()) {
-                drop(producer.send(order.with_partition(0)).await.expect("sent"));
+                drop(producer.send(order.with_partition(0)).await.expect("the send succeeds"));
             }
             producer.flush().await;
             let ended = if commits {
@@ -363,7 +372,7 @@ fn users_read_write_and_repeat_as_themselves() {
     let _node = setup.start();
     let tools = tools_of(&setup, "admin");
     for (topic, operation) in [("dead", "Read"), ("orders", "Write")] {
-        tools.create_topic(topic).expect("created");
+        tools.create_topic(topic).expect("creation succeeds");
         let rule = [
             "--add",
             "--allow-principal",
@@ -459,7 +468,7 @@ fn tail_prints_old_and_new_records_and_ends_with_its_pipe() {
     let second = lines.next();
     drop(lines);
     write(&setup, orders(301..302, now_ms()));
-    let ended = child.wait_with_output().expect("it ends");
+    let ended = child.wait_with_output().expect("the process exits");
     assert!(
         first.is_some()
             && second.is_some_and(|line| line.is_ok_and(|line| line.contains("order#300")))
@@ -480,7 +489,7 @@ fn record_page_reports_an_oversized_record_as_too_large() {
         builder.append(now_ms(), None, Some(&value), &[]).expect("a record");
     }
     let batch = builder.build().expect("a batch").freeze();
-    let response = client.call(&produce_request("large", batch), 9).expect("a response");
+    let response = client.call(&produce_request("large", batch), 9).expect("the server responds");
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     let mut browser = Browser::new(address(&setup));
     let page = |offset: i64| format!("/topics/large/record?partition=0&offset={offset}");

@@ -27,7 +27,7 @@ fn with_address(key: &str, port: u16) -> Setup {
 fn topic_with(setup: &Setup, topic: &str, values: &[&[u8]]) -> Client {
     let mut client = Client::to(setup.address().into());
     client.create_topic(topic, 1, &[]);
-    client.produce(topic, values).expect("answered").expect("written");
+    client.produce(topic, values).expect("the server responds").expect("the write succeeds");
     client
 }
 
@@ -199,10 +199,10 @@ fn a_registry_with_logins_of_its_own_asks_for_them() {
     let _node = setup.start();
     let [users, logins, settings] =
         ["users", "logins", "settings"].map(|name| setup.folder().join(name));
-    fs::write(&users, "carol=opensesame\n").expect("written");
+    fs::write(&users, "carol=opensesame\n").expect("the write succeeds");
     let class = "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
     fs::write(&logins, format!("Users {{ {class} required file=\"{}\"; }};", users.display()))
-        .expect("written");
+        .expect("the write succeeds");
     let text = format!(
         "listeners=http://{}\nkafkastore.bootstrap.servers={}\nauthentication.method=BASIC\nauthentication.realm=Users\n\
          authentication.roles=**\njava.security.auth.login.config={}\n",
@@ -210,7 +210,7 @@ fn a_registry_with_logins_of_its_own_asks_for_them() {
         setup.address(),
         logins.display()
     );
-    fs::write(&settings, text).expect("written");
+    fs::write(&settings, text).expect("the write succeeds");
     let mut registry = Part::registry(&setup.folder().join("registry"), beside(&setup, 8081), "");
     registry.process.arguments[1] = settings.display().to_string();
     let mut browser = Browser::new(address(&setup));

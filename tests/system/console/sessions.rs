@@ -18,7 +18,9 @@ fn users_see_and_change_only_what_is_theirs() {
     for (user, operation) in [("alice", "All"), ("bob", "DescribeConfigs"), ("bob", "Describe")] {
         let topic = format!("of-{user}");
         let principal = format!("User:{user}");
-        admin.run("topics", &["--create", "--if-not-exists", "--topic", &topic]).expect("created");
+        admin
+            .run("topics", &["--create", "--if-not-exists", "--topic", &topic])
+            .expect("creation succeeds");
         let acl =
             ["--add", "--allow-principal", &principal, "--operation", operation, "--topic", &topic];
         admin.run("acls", &acl).expect("added");
@@ -84,7 +86,7 @@ fn changes_need_the_origin_and_the_token_of_the_console() {
     let mut other = Browser::new(address(&setup));
     let page = browser.get("/kafka/topics");
     assert!(page.html.contains("href=\"/kafka/groups\""), "{}", page.html);
-    let header = |name| page.headers[name].to_str().expect("text");
+    let header = |name| page.headers[name].to_str().expect("valid text");
     assert!(header("Content-Security-Policy").starts_with("default-src 'none';"));
     assert!(header("Set-Cookie").ends_with("HttpOnly; SameSite=Strict; Secure"));
     other.get("/topics");
@@ -111,7 +113,7 @@ fn console_of_its_own_never_acts_by_the_login_of_its_file_and_outlasts_the_clust
     let setup = with_logins(Setup::new());
     let node = setup.start();
     // This leaves the administrator's properties file in the directory.
-    tools_of(&setup, "admin").create_topic("orders").expect("created");
+    tools_of(&setup, "admin").create_topic("orders").expect("creation succeeds");
     fs::copy(setup.folder().join("client.properties"), setup.folder().join("admin.properties"))
         .expect("copied");
     let at = SocketAddrV4::new(*setup.address().ip(), 9022);

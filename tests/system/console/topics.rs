@@ -25,7 +25,7 @@ fn topics_are_created_changed_and_deleted() {
     // Another user changes a setting while the form is open.
     tools
         .run("configs", &["--alter", "--topic", "orders", "--add-config", "segment.ms=70000"])
-        .expect("set");
+        .expect("the change succeeds");
     let form = [
         ("value.retention.ms", ""),
         ("shown.retention.ms", "3600000"),

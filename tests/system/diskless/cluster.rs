@@ -29,8 +29,8 @@ const SHORT_SESSION_MS: u32 = 4_000;
 const LONG_SESSION_MS: u32 = 120_000;
 
 fn three_nodes(session_ms: u32) -> (Cluster, TempDir) {
-    let folder = TempDir::new().expect("a temporary directory");
-    fs::create_dir(folder.path().join(OBJECTS)).expect("created");
+    let folder = TempDir::new().expect("temp dir is created");
+    fs::create_dir(folder.path().join(OBJECTS)).expect("creation succeeds");
     point_store(&folder, OBJECTS);
     let settings = format!(
         "{QUICK}{SETTINGS}ottla.remote.storage.url=file://{}/store\nbroker.session.timeout.ms={session_ms}\n\
@@ -75,7 +75,7 @@ fn taken_from(cluster: &Cluster, former: i32, topic: &str) -> i32 {
 #[test]
 fn producer_goes_on_while_leaders_stop_hang_and_lose_their_disks() {
     let (mut cluster, _store) = three_nodes(SHORT_SESSION_MS);
-    cluster.client(1).create_replicated(TOPIC, (3, -1), &[DISKLESS]);
+    cluster.client(1).create_replicated(TOPIC, 3, -1, &[DISKLESS]);
     let writer = Writer::start(cluster.bootstrap(), TOPIC, 3);
     writer.goes_on();
 
@@ -93,9 +93,9 @@ fn producer_goes_on_while_leaders_stop_hang_and_lose_their_disks() {
     let killed = taken_from(&cluster, hung, TOPIC);
     writer.goes_on();
     // The broker reads this request when it resumes, still believing that it is the leader.
-    client.send(&stray_record(), PRODUCE_VERSION).expect("sent");
+    client.send(&stray_record(), PRODUCE_VERSION).expect("the send succeeds");
     cluster.signal(hung, Signal::CONT);
-    let answer = client.receive::<ProduceRequest>(PRODUCE_VERSION).expect("an answer");
+    let answer = client.receive::<ProduceRequest>(PRODUCE_VERSION).expect("the server responds");
     let answer = &answer.responses[0].partition_responses[0];
     writer.goes_on();
 
@@ -151,7 +151,7 @@ fn partition_waits_for_records_that_the_store_lacks_and_then_has_two_replicas() 
 #[test]
 fn transactions_compaction_and_remote_segments_come_along() {
     let (mut cluster, _store) = three_nodes(LONG_SESSION_MS);
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     let settings = at(&cluster.bootstrap());
     let read = |topic| {
         let found = runtime.block_on(records::read(&settings, topic)).into_iter();
@@ -182,8 +182,8 @@ fn transactions_compaction_and_remote_segments_come_along() {
     let (kept, dropped) = runtime.block_on(async {
         let kept = payer(&servers, "kept").await;
         let dropped = payer(&servers, "dropped").await;
-        pay(&kept, "committed").await.commit_transaction().await.expect("committed");
-        pay(&dropped, "aborted").await.abort_transaction().await.expect("aborted");
+        pay(&kept, "committed").await.commit_transaction().await.expect("the commit succeeds");
+        pay(&dropped, "aborted").await.abort_transaction().await.expect("the abort succeeds");
         pay(&kept, "open, then committed").await;
         pay(&dropped, "open, then aborted").await;
         (kept, dropped)
@@ -196,8 +196,8 @@ fn transactions_compaction_and_remote_segments_come_along() {
     until_true("the first transaction is read", || !paid().is_empty());
     assert_eq!(paid(), ["committed"]);
     runtime.block_on(async {
-        dropped.abort_transaction().await.expect("aborted");
-        kept.commit_transaction().await.expect("committed");
+        dropped.abort_transaction().await.expect("the abort succeeds");
+        kept.commit_transaction().await.expect("the commit succeeds");
     });
     until_true("the open transactions end", || paid().len() > 1);
     let written = writer.stop();
@@ -228,15 +228,16 @@ async fn payer(servers: &str, id: &str) -> Producer {
         ("transactional.id", id),
         ("transaction.timeout.ms", "600000"),
     ]);
-    let producer = Producer::new(config.expect("good properties")).expect("a producer");
+    let producer = Producer::new(config.expect("the config is valid")).expect("a producer");
     producer.init_transactions().await.expect("a producer id");
     producer
 }
 
 /// Begins a transaction with one record.
 async fn pay<'p>(producer: &'p Producer, value: &'static str) -> &'p Producer {
-    producer.begin_transaction().expect("begun");
-    let delivery = producer.send(ProducerRecord::new(PAID, value)).await.expect("room");
-    delivery.await.expect("written");
+    producer.begin_transaction().expect("the transaction begins");
+    let delivery =
+        producer.send(ProducerRecord::new(PAID, value)).await.expect("the record is queued");
+    delivery.await.expect("the write succeeds");
     producer
 }

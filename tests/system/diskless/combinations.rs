@@ -111,7 +111,7 @@ fn response_has_no_leader_hint_for_a_partition_without_a_leader() {
     until_true("the partition has no leader", || scenario.partition().leader_id == -1);
     let request = produce_request(TOPIC, batch(&[STRAY.as_bytes()]));
     let response =
-        scenario.deployment.client(2).call(&request, PRODUCE_VERSION).expect("a response");
+        scenario.deployment.client(2).call(&request, PRODUCE_VERSION).expect("the server responds");
     let partition = &response.responses[0].partition_responses[0];
     assert_eq!(partition.error_code, ErrorCode::NotLeaderOrFollower.code());
     assert_eq!(partition.current_leader, Default::default());
@@ -123,10 +123,10 @@ fn snapshots_drop_the_records_that_a_restored_backup_has_discarded() {
     let produce = |deployment: &Deployment, topic: &str, value: &[u8]| {
         let mut client = deployment.client(1);
         until("the record is written", || {
-            client.produce(topic, &[value]).expect("a response").ok()
+            client.produce(topic, &[value]).expect("the server responds").ok()
         });
     };
-    let bucket = TempDir::new().expect("a temporary directory");
+    let bucket = TempDir::new().expect("temp dir is created");
     let mut deployment = Deployment::start(1, bucket.path(), SETTINGS);
     for topic in ["refilled", "empty"] {
         deployment.client(1).create_topic(topic, 1, &[("ottla.remote.snapshot.enable", "true")]);
@@ -144,7 +144,7 @@ fn snapshots_drop_the_records_that_a_restored_backup_has_discarded() {
     assert!(discarded.len() >= 2, "{discarded:?}");
 
     deployment.restore_backup();
-    fs::remove_dir_all(bucket.path().join("metadata")).expect("removed");
+    fs::remove_dir_all(bucket.path().join("metadata")).expect("the removal succeeds");
     deployment.start_all();
     produce(&deployment, "refilled", b"kept");
     until_true("both snapshots are replaced", || {

@@ -125,7 +125,7 @@ impl Deployment {
     /// Kills a broker and deletes its log directory. Its metadata directory stays.
     pub fn lose_disk(&mut self, id: i32) {
         self.kill(id);
-        fs::remove_dir_all(&self.setup(id).data).expect("removed");
+        fs::remove_dir_all(&self.setup(id).data).expect("the removal succeeds");
     }
 
     /// Copies the directories of all nodes, which are stopped.
@@ -140,7 +140,7 @@ impl Deployment {
     /// Replaces the directories of all nodes, which are stopped, with their backups.
     pub fn restore_backup(&self) {
         for directory in self.directories() {
-            fs::remove_dir_all(&directory).expect("removed");
+            fs::remove_dir_all(&directory).expect("the removal succeeds");
             fs::rename(directory.with_extension("backup"), directory).expect("renamed");
         }
     }
@@ -178,7 +178,7 @@ impl Deployment {
             AlterPartitionReassignmentsRequest { topics: vec![topic], ..Default::default() };
         until_true("the reassignment is accepted", || {
             let response =
-                self.client(self.running_broker()).call(&request, 0).expect("a response");
+                self.client(self.running_broker()).call(&request, 0).expect("the server responds");
             response.error_code == 0 && response.responses[0].partitions[0].error_code == 0
         });
     }
@@ -186,7 +186,8 @@ impl Deployment {
     /// The partitions of a topic as a running broker knows them. The list is empty for an unknown topic.
     pub fn partitions(&self, topic: &str) -> Vec<MetadataResponsePartition> {
         let request = MetadataRequest { topics: None, ..MetadataRequest::default() };
-        let response = self.client(self.running_broker()).call(&request, 7).expect("a response");
+        let response =
+            self.client(self.running_broker()).call(&request, 7).expect("the server responds");
         let found = response.topics.into_iter().find(|found| found.name.as_deref() == Some(topic));
         found.map(|found| found.partitions).unwrap_or_default()
     }

@@ -78,7 +78,7 @@ impl Scenario {
     /// Starts with a diskless topic that has one replica on broker 1, under `min.insync.replicas=2`.
     pub fn new(shape: Shape) -> Self {
         println!("{shape:?}");
-        let bucket = TempDir::new().expect("a temporary directory");
+        let bucket = TempDir::new().expect("temp dir is created");
         let deployment = Deployment::start(shape.brokers, bucket.path(), &shape.settings());
         let local_bytes = if shape.keeps_local_segments { -2 } else { 60_000 };
         let create = format!(
@@ -228,7 +228,7 @@ impl Scenario {
             self.deployment.stop_all();
         }
         self.deployment.restore_backup();
-        fs::remove_dir_all(self.bucket.path().join("metadata")).expect("removed");
+        fs::remove_dir_all(self.bucket.path().join("metadata")).expect("the removal succeeds");
         if !self.is_diskless {
             self.acknowledged = backed_up;
         }
@@ -262,7 +262,7 @@ impl Scenario {
 
     fn verify(&self) {
         let settings = at(&self.deployment.bootstrap_servers());
-        let runtime = Runtime::new().expect("a runtime");
+        let runtime = Runtime::new().expect("the runtime starts");
         let records = runtime.block_on(records::read(&settings, TOPIC));
         let found: BTreeMap<i64, String> =
             records.iter().map(|record| (record.offset, text(record.value.as_ref()))).collect();

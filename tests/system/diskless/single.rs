@@ -23,7 +23,7 @@ fn node_with_two_disks(lines: &str) -> Setup {
 #[track_caller]
 fn replace_disk(setup: &Setup, node: Node) -> Node {
     node.kill();
-    fs::remove_dir_all(&setup.data).expect("removed");
+    fs::remove_dir_all(&setup.data).expect("the removal succeeds");
     setup.start()
 }
 
@@ -90,10 +90,12 @@ fn nothing_is_acknowledged_while_the_bucket_is_away() {
     writer.goes_on();
     bucket.server.kill();
     for _ in 0..4 {
-        let answer = client.call(&stray_record(), PRODUCE_VERSION).expect("an answer");
+        let answer = client.call(&stray_record(), PRODUCE_VERSION).expect("the server responds");
         assert_ne!(answer.responses[0].partition_responses[0].error_code, 0);
     }
-    until("other topics go on", || client.produce("ordinary", &[b"a"]).expect("an answer").ok());
+    until("other topics go on", || {
+        client.produce("ordinary", &[b"a"]).expect("the server responds").ok()
+    });
     bucket.server.start_again();
     writer.goes_on();
     let node = replace_disk(&setup, node);

@@ -50,8 +50,9 @@ impl Writer {
         let stops = Arc::clone(&is_over);
         let writing = async move {
             let config = PATIENT.into_iter().chain([("bootstrap.servers", servers.as_str())]);
-            let producer = Producer::new(ProducerConfig::from_pairs(config).expect("valid"))
-                .expect("a producer");
+            let producer =
+                Producer::new(ProducerConfig::from_pairs(config).expect("the config is valid"))
+                    .expect("a producer");
             let mut numbers = Numbers::new();
             let mut pace = interval(PACE);
             pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -62,11 +63,15 @@ impl Writer {
                     (first..first + RECORDS_PER_ROUND).zip((0..partitions).cycle())
                 {
                     let record = ProducerRecord::new(topic, value(number)).with_partition(index);
-                    deliveries.push((number, index, producer.send(record).await.expect("room")));
+                    deliveries.push((
+                        number,
+                        index,
+                        producer.send(record).await.expect("the record is queued"),
+                    ));
                     pace.tick().await;
                 }
                 for (number, index, delivery) in deliveries {
-                    let offset = delivery.await.expect("written").offset;
+                    let offset = delivery.await.expect("the write succeeds").offset;
                     let other = numbers.insert((index, offset), number);
                     assert_eq!(other, None, "offset {offset} of {topic}-{index} was given twice");
                 }
@@ -74,7 +79,8 @@ impl Writer {
             }
             Acknowledged { servers, topic, numbers }
         };
-        let thread = thread::spawn(|| Runtime::new().expect("a runtime").block_on(writing));
+        let thread =
+            thread::spawn(|| Runtime::new().expect("the runtime starts").block_on(writing));
         Self { count, is_over, thread }
     }
 
@@ -108,7 +114,7 @@ impl Acknowledged {
     /// Returns the offsets of stray records.
     #[track_caller]
     pub fn verify(&self) -> Vec<i64> {
-        let runtime = Runtime::new().expect("a runtime");
+        let runtime = Runtime::new().expect("the runtime starts");
         let found = runtime.block_on(records::read(&at(&self.servers), self.topic));
         let (strays, own): (Vec<_>, Vec<_>) =
             found.iter().partition(|record| text(record.value.as_ref()) == STRAY);

@@ -70,7 +70,7 @@ struct Copier {
 
 impl Copier {
     fn start(servers: &str) -> Copier {
-        let state = tempfile::tempdir().expect("a temporary directory");
+        let state = tempfile::tempdir().expect("temp dir is created");
         let folder = state.path().display().to_string();
         let config = StreamsConfig::new([
             ("application.id", "copier"),
@@ -82,10 +82,11 @@ impl Copier {
         let builder = StreamsBuilder::new(&config);
         let records: KStream<Option<String>, String> = builder.stream(TOPIC);
         records.to(COPY);
-        let streams = KafkaStreams::new(&builder.build().expect("valid"), config).expect("valid");
+        let streams = KafkaStreams::new(&builder.build().expect("the config is valid"), config)
+            .expect("the config is valid");
         let replace = |_: &ottla_streams::Error| ExceptionResponse::ReplaceThread;
         streams.set_uncaught_exception_handler(replace).expect("not started");
-        streams.start().expect("started");
+        streams.start().expect("startup succeeds");
         Copier { streams, _state: state }
     }
 }
@@ -98,19 +99,19 @@ async fn in_order(servers: &str, count: usize) {
         ("auto.offset.reset", "earliest"),
         ("group.id", "judges"),
     ]);
-    let mut consumer = Consumer::new(config.expect("good properties")).expect("a consumer");
+    let mut consumer = Consumer::new(config.expect("the config is valid")).expect("a consumer");
     consumer.subscribe([COPY]).await.expect("subscribed");
     let mut next = 0;
     let begun = tokio::time::Instant::now();
     while next < count {
-        for record in consumer.poll(Duration::from_millis(100)).await.expect("readable") {
+        for record in consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds") {
             let value = record.value.expect("a value");
             assert!(value[..] == *next.to_string().as_bytes(), "copy {next} is {value:?}");
             next += 1;
         }
         assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "{next} of {count} records were copied");
     }
-    consumer.close(WAIT_TIMEOUT).await.expect("closed");
+    consumer.close(WAIT_TIMEOUT).await.expect("close succeeds");
 }
 /// Writes numbers until `is_over` is set, and returns the count.
 async fn write(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>) -> usize {
@@ -123,22 +124,23 @@ async fn write(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>
     ];
     let properties = properties.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let config = ProducerConfig::from_properties(&BTreeMap::from(properties));
-    let producer = Producer::new(config.expect("good properties").config).expect("a producer");
+    let producer =
+        Producer::new(config.expect("the config is valid").config).expect("the config is valid");
     let mut deliveries = Vec::new();
     let mut pace = tokio::time::interval(PACE);
     while !is_over.load(Ordering::Relaxed) {
         let record = ProducerRecord::new(TOPIC, deliveries.len().to_string());
-        deliveries.push(producer.send(record).await.expect("room"));
+        deliveries.push(producer.send(record).await.expect("the record is queued"));
         pace.tick().await;
     }
     let count = deliveries.len();
     for (number, delivery) in deliveries.into_iter().enumerate() {
-        let written = delivery.await.expect("written");
+        let written = delivery.await.expect("the write succeeds");
         // A duplicate may be acknowledged without the original's offset.
         assert!([-1, number as i64].contains(&written.offset), "{number}: {written:?}");
     }
     sent.store(count, Ordering::Release);
-    producer.close(Duration::from_secs(30)).await.expect("closed");
+    producer.close(Duration::from_secs(30)).await.expect("close succeeds");
     count
 }
 
@@ -152,11 +154,11 @@ async fn read(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>)
         ("auto.commit.interval.ms", "100"),
         ("reconnect.backoff.max.ms", "100"),
     ]);
-    let mut consumer = Consumer::new(config.expect("good properties")).expect("a consumer");
+    let mut consumer = Consumer::new(config.expect("the config is valid")).expect("a consumer");
     consumer.subscribe([TOPIC]).await.expect("subscribed");
     let mut next = 0;
     loop {
-        for record in consumer.poll(Duration::from_millis(100)).await.expect("readable") {
+        for record in consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds") {
             assert!(record.offset <= next, "records from {next} to {} are missing", record.offset);
             next = next.max(record.offset + 1);
         }
@@ -165,5 +167,5 @@ async fn read(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>)
             break;
         }
     }
-    consumer.close(Duration::from_secs(30)).await.expect("closed");
+    consumer.close(Duration::from_secs(30)).await.expect("close succeeds");
 }

@@ -128,11 +128,11 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
     let mut cluster = Cluster::start_on(setups, Voters::InLog, settings);
     let safe = ("min.insync.replicas", "2");
     for topic in [TOPIC, COPY] {
-        cluster.client(1).create_replicated(topic, (1, 3), &[safe]);
+        cluster.client(1).create_replicated(topic, 1, 3, &[safe]);
     }
     let short = [safe, ("segment.bytes", "4194304"), ("retention.bytes", "8388608")];
-    cluster.client(1).create_replicated(PROBED, (1, 3), &short);
-    let runtime = Runtime::new().expect("a runtime");
+    cluster.client(1).create_replicated(PROBED, 1, 3, &short);
+    let runtime = Runtime::new().expect("the runtime starts");
     let load = Load::start(&runtime, &cluster);
     let probe = Probe::start(PROBED, cluster.addresses());
     let mut silences: BTreeMap<Fault, Vec<Duration>> = BTreeMap::new();
@@ -216,7 +216,7 @@ fn happen(cluster: &mut Cluster, probe: &Probe, fault: Fault, means: &Means) -> 
                     (!known.isr_nodes.contains(&3)).then_some(())
                 });
             });
-            fs::remove_file(ballast).expect("removed");
+            fs::remove_file(ballast).expect("the removal succeeds");
             silence
         }
         Fault::DiskStalled => {

@@ -74,7 +74,7 @@ impl Client {
         let mut reader = Reader::new(&bytes);
         let header = decode_response_header(&mut reader, R::API_KEY, version).expect("a header");
         assert_eq!(header.correlation_id, self.next_correlation_id);
-        let response = R::Response::decode(&mut reader, version).expect("a response");
+        let response = R::Response::decode(&mut reader, version).expect("the server responds");
         assert_eq!(reader.remaining(), 0, "bytes after the response");
         Ok(response)
     }
@@ -121,13 +121,20 @@ impl Client {
     /// Creates a topic.
     #[track_caller]
     pub fn create_topic(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) {
-        self.create_replicated(name, (partitions, 1), configs);
+        self.create_replicated(name, partitions, 1, configs);
     }
 
     /// Creates a topic with the given partition count and replication factor.
     #[track_caller]
-    pub fn create_replicated(&mut self, name: &str, size: (i32, i16), configs: &[(&str, &str)]) {
-        let (code, message) = self.created(name, size, configs).expect("an answer");
+    pub fn create_replicated(
+        &mut self,
+        name: &str,
+        partitions: i32,
+        replicas: i16,
+        configs: &[(&str, &str)],
+    ) {
+        let (code, message) =
+            self.created(name, partitions, replicas, configs).expect("the server responds");
         assert_eq!(code, 0, "{name}: {message:?}");
     }
 
@@ -136,13 +143,14 @@ impl Client {
     /// # Errors
     /// Fails if the connection is closed.
     pub fn try_create_topic(&mut self, name: &str) -> io::Result<bool> {
-        Ok(self.created(name, (1, 1), &[])?.0 == 0)
+        Ok(self.created(name, 1, 1, &[])?.0 == 0)
     }
 
     fn created(
         &mut self,
         name: &str,
-        (num_partitions, replication_factor): (i32, i16),
+        num_partitions: i32,
+        replication_factor: i16,
         configs: &[(&str, &str)],
     ) -> io::Result<(i16, Option<String>)> {
         let config = |&(name, value): &(&str, &str)| CreatableTopicConfig {
@@ -195,7 +203,7 @@ impl Client {
             ..ListOffsetsRequest::default()
         };
         until("the partition has a leader", || {
-            let response = self.call(&request, 4).expect("an answer");
+            let response = self.call(&request, 4).expect("the server responds");
             let partition = &response.topics[0].partitions[0];
             let unled = [ErrorCode::NotLeaderOrFollower, ErrorCode::LeaderNotAvailable];
             let is_led = !unled.map(ErrorCode::code).contains(&partition.error_code);
@@ -219,7 +227,7 @@ impl Client {
             timeout_ms: 30_000,
             ..DeleteRecordsRequest::default()
         };
-        let response = self.call(&request, 2).expect("an answer");
+        let response = self.call(&request, 2).expect("the server responds");
         assert_eq!(response.topics[0].partitions[0].error_code, 0, "{topic}");
     }
 
@@ -238,7 +246,7 @@ impl Client {
         for batch in Batches::new(bytes.unwrap_or_default()) {
             // The last batch of a response may be truncated.
             let Ok(batch) = batch else { break };
-            batch.check_crc().expect("what is served is whole");
+            batch.check_crc().expect("the checksum is valid");
             for record in batch.records(1 << 26).expect("readable records").iter() {
                 let record = record.expect("a readable record");
                 if record.offset >= offset {
@@ -258,7 +266,7 @@ impl Client {
         while (values.len() as i64) < end {
             let next = self
                 .fetch(topic, values.len() as i64)
-                .expect("an answer")
+                .expect("the server responds")
                 .unwrap_or_else(|code| panic!("{topic} gives error code {code}"));
             assert!(!next.is_empty(), "{topic} ends at {} and not at {end}", values.len());
             values.extend(next);

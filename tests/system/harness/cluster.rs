@@ -101,7 +101,7 @@ impl Cluster {
         format(&setup, &["--no-initial-controllers"]);
         self.nodes.push(Some(setup.start()));
         self.setups.push(setup);
-        i32::try_from(id).expect("a small number")
+        i32::try_from(id).expect("the number is in range")
     }
 
     /// Replaces a stopped node's disk with an empty disk.
@@ -109,7 +109,7 @@ impl Cluster {
     pub fn wipe(&self, id: i32) {
         let setup = &self.setups[index(id)];
         assert!(self.nodes[index(id)].is_none(), "node {id} runs");
-        fs::remove_dir_all(&setup.data).expect("removed");
+        fs::remove_dir_all(&setup.data).expect("the removal succeeds");
         format(setup, &["--no-initial-controllers"]);
     }
 
@@ -188,7 +188,7 @@ impl Cluster {
     /// Sends a signal to a node's process.
     #[track_caller]
     pub fn signal(&self, id: i32, signal: Signal) {
-        self.nodes[index(id)].as_ref().expect("it runs").signal(signal);
+        self.nodes[index(id)].as_ref().expect("it is running").signal(signal);
     }
 
     /// Connects to a node.
@@ -200,7 +200,7 @@ impl Cluster {
     /// Kills a node with SIGKILL.
     #[track_caller]
     pub fn kill(&mut self, id: i32) {
-        self.nodes[index(id)].take().expect("it runs").kill();
+        self.nodes[index(id)].take().expect("it is running").kill();
     }
 
     /// Starts a node that was killed or stopped, and waits until it is ready.
@@ -228,13 +228,13 @@ impl Cluster {
     /// Shuts a node down cleanly.
     #[track_caller]
     pub fn stop(&mut self, id: i32) {
-        self.nodes[index(id)].take().expect("it runs").stop();
+        self.nodes[index(id)].take().expect("it is running").stop();
     }
 
     /// Returns the ID of a running node.
     fn any(&self) -> i32 {
-        let running = self.nodes.iter().position(Option::is_some).expect("one runs");
-        i32::try_from(running + 1).expect("a small number")
+        let running = self.nodes.iter().position(Option::is_some).expect("a node is running");
+        i32::try_from(running + 1).expect("the number is in range")
     }
 
     /// Returns the ID of the active controller.
@@ -300,7 +300,7 @@ impl Cluster {
             r#"{{"version":1,"partitions":[{{"topic":"{topic}","partition":0,"replicas":{replicas:?}}}]}}"#
         );
         let moves = self.setups[0].folder().join("moves.json");
-        fs::write(&moves, text).expect("written");
+        fs::write(&moves, text).expect("the write succeeds");
         let moves = moves.display().to_string();
         self.tool("reassign-partitions", &["--reassignment-json-file", &moves, "--execute"]);
         until("the partition has another leader", || {

@@ -32,14 +32,16 @@ impl PrivateDisk {
             return None;
         }
         let image = folder.with_extension("image");
-        File::create(&image).and_then(|file| file.set_len(megabytes << 20)).expect("room");
+        File::create(&image)
+            .and_then(|file| file.set_len(megabytes << 20))
+            .expect("the write is accepted");
         let made = Command::new("mkfs.ext4").arg("-q").arg(&image).status().ok()?;
         assert!(made.success(), "mkfs.ext4 has failed");
         PrivateDisk::mount(folder, &format!("-o loop '{}'", image.display()))
     }
 
     fn mount(folder: &Path, source: &str) -> Option<PrivateDisk> {
-        fs::create_dir_all(folder).expect("a writable folder");
+        fs::create_dir_all(folder).expect("the directory is writable");
         let ready = folder.with_extension("ready");
         let script = format!(
             "mount {source} '{0}' && touch '{1}' && exec cat",
@@ -90,7 +92,7 @@ impl PrivateDisk {
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut freezer = command.spawn().expect("bash can be started");
         let mut said = [0; 7];
-        let output = freezer.stdout.as_mut().expect("piped");
+        let output = freezer.stdout.as_mut().expect("stdio is piped");
         std::io::Read::read_exact(output, &mut said).expect("the disk stalls");
         Stalled { freezer, disk: self }
     }

@@ -59,7 +59,7 @@ impl Load {
                 // Connect first, because `during` may kill the node before the thread runs.
                 let mut client = Client::to(address);
                 scope.spawn(move || {
-                    let mut promises = promises.lock().expect("no panic");
+                    let mut promises = promises.lock().expect("no thread panicked");
                     while write(&mut client, topic, &mut promises).is_some() {
                         acknowledged.fetch_add(1, Ordering::Relaxed);
                     }
@@ -75,7 +75,7 @@ impl Load {
     pub fn verify(&self, node: &Node) {
         let mut client = Client::to(node.address);
         for (topic, promises) in TOPICS.iter().zip(&self.topics) {
-            let promises = promises.lock().expect("no panic");
+            let promises = promises.lock().expect("no thread panicked");
             let values = client.read_all(topic);
             for (offset, value) in &promises.values {
                 let found = usize::try_from(*offset).ok().and_then(|offset| values.get(offset));
@@ -87,8 +87,9 @@ impl Load {
             }
             let mut last = None;
             for value in &values {
-                let text = std::str::from_utf8(value).expect("text");
-                let number: usize = text.split('.').next().expect("a number").parse().expect("one");
+                let text = std::str::from_utf8(value).expect("valid text");
+                let number: usize =
+                    text.split('.').next().expect("a number").parse().expect("the entry exists");
                 assert!(number < promises.sent, "{topic} holds {number}, which was never sent");
                 assert!(last.is_none_or(|last| last < number), "{topic}: {number} after {last:?}");
                 last = Some(number);
@@ -176,12 +177,12 @@ fn committed(client: &mut Client, topic: &str) -> i64 {
         }]),
         ..OffsetFetchRequest::default()
     };
-    until("the coordinator tells", || {
-        let response = client.call(&request, 5).expect("an answer");
+    until("the coordinator returns the offset", || {
+        let response = client.call(&request, 5).expect("the server responds");
         match response.error_code {
             0 => Some(response.topics[0].partitions[0].committed_offset),
             14..=16 => {
-                find_coordinator(client, topic).expect("an answer");
+                find_coordinator(client, topic).expect("the server responds");
                 None
             }
             code => panic!("{topic}: error code {code}"),

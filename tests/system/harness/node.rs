@@ -68,7 +68,7 @@ impl Setup {
 
     /// Like [`Setup::new`], for a node that shares a host from [`own_host`] with other nodes.
     pub fn at(address: SocketAddrV4) -> Setup {
-        let folder = tempfile::tempdir().expect("a temporary directory");
+        let folder = tempfile::tempdir().expect("temp dir is created");
         let data = folder.path().join("data");
         let program = program();
         Setup { folder, data, settings: Vec::new(), file: None, shell: None, program, address }
@@ -93,7 +93,7 @@ impl Setup {
     /// Gives the node a configuration file with this content.
     pub fn file(mut self, text: &str) -> Setup {
         let path = self.folder.path().join("server.properties");
-        fs::write(&path, text).expect("a writable folder");
+        fs::write(&path, text).expect("the directory is writable");
         self.file = Some(path);
         self
     }
@@ -168,7 +168,7 @@ impl Setup {
             command.arg("--override").arg(format!("{key}={value}"));
         }
         let output = self.folder.path().join("output");
-        let file = File::create(&output).expect("a writable folder");
+        let file = File::create(&output).expect("the directory is writable");
         command.current_dir(self.folder.path());
         command.stdin(Stdio::null()).stdout(file.try_clone().expect("a descriptor")).stderr(file);
         let child = command.spawn().expect("sh can be started");

@@ -46,7 +46,7 @@ impl PrivateNetwork {
         command.env(INSIDE, "1").stdout(Stdio::piped());
         let mut child = command.spawn().expect("unshare can be started");
         // Printing the output here attributes it to this test, including a `skipped:` line.
-        for line in BufReader::new(child.stdout.take().expect("piped")).split(b'\n') {
+        for line in BufReader::new(child.stdout.take().expect("stdio is piped")).split(b'\n') {
             println!("{}", String::from_utf8_lossy(&line.expect("a readable pipe")));
         }
         let status = child.wait().expect("a process");

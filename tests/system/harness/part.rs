@@ -59,7 +59,7 @@ impl Part {
     pub fn start(&mut self) {
         let text = format!("listeners=http://{}\n{}", self.address, self.settings);
         let file = self.process.folder.join(&self.process.arguments[1]);
-        fs::write(file, text).expect("a writable folder");
+        fs::write(file, text).expect("the directory is writable");
         let address = self.address;
         let ready = self.ready;
         self.process
@@ -74,7 +74,7 @@ impl Part {
     /// Sends a request that must succeed, and returns the response body.
     #[track_caller]
     pub fn told(&self, method: &str, path: &str, body: &str) -> String {
-        let (status, answer) = self.ask(method, path, body).expect("an answer");
+        let (status, answer) = self.ask(method, path, body).expect("the server responds");
         assert!((200..300).contains(&status), "{method} {path} {body}: {status} {answer}");
         answer
     }
@@ -106,7 +106,8 @@ fn ask(address: SocketAddrV4, method: &str, path: &str, body: &str) -> Option<(u
     let request = Request::builder().method(method).uri(path);
     let request = request.header("Content-Type", "application/json");
     let request = request.body(body.to_owned().into()).expect("a valid request");
-    let runtime = runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime =
+        runtime::Builder::new_current_thread().enable_all().build().expect("the runtime starts");
     let answer = runtime.block_on(exchange(&address.to_string(), request, HTTP_TIMEOUT)).ok()?;
     let body = String::from_utf8_lossy(answer.body()).into_owned();
     Some((answer.status().as_u16(), body))

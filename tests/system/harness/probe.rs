@@ -79,7 +79,7 @@ impl Probe {
         self.settled(begun);
         fault();
         self.settled(Instant::now());
-        let acknowledged = self.shared.acknowledged.lock().expect("no panic");
+        let acknowledged = self.shared.acknowledged.lock().expect("no thread panicked");
         let since: Vec<Instant> = acknowledged.iter().filter(|at| **at >= begun).copied().collect();
         since.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
     }
@@ -87,7 +87,7 @@ impl Probe {
     #[track_caller]
     fn settled(&self, since: Instant) {
         until("records are acknowledged", || {
-            let acknowledged = self.shared.acknowledged.lock().expect("no panic");
+            let acknowledged = self.shared.acknowledged.lock().expect("no thread panicked");
             let new = acknowledged.iter().rev().take_while(|at| **at >= since).count();
             (new >= SETTLED).then_some(())
         });
@@ -97,7 +97,7 @@ impl Probe {
 impl Drop for Probe {
     fn drop(&mut self) {
         self.shared.is_over.store(true, Ordering::Relaxed);
-        if let Some(stream) = &self.shared.leader.lock().expect("no panic").stream {
+        if let Some(stream) = &self.shared.leader.lock().expect("no thread panicked").stream {
             let _ = stream.shutdown(Shutdown::Both);
         }
         for thread in self.threads.drain(..) {
@@ -133,7 +133,7 @@ impl Shared {
         let response = client.call(&request, 7)?;
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         for found in partitions.filter(|found| found.partition_index == 0 && found.leader_id > 0) {
-            let mut leader = self.leader.lock().expect("no panic");
+            let mut leader = self.leader.lock().expect("no thread panicked");
             if found.leader_epoch > leader.epoch {
                 if let Some(stream) = leader.stream.take() {
                     let _ = stream.shutdown(Shutdown::Both);
@@ -150,7 +150,7 @@ impl Shared {
         let mut client: Option<(i32, Client)> = None;
         while !self.is_over() {
             let (epoch, id) = {
-                let leader = self.leader.lock().expect("no panic");
+                let leader = self.leader.lock().expect("no thread panicked");
                 (leader.epoch, leader.id)
             };
             if client.as_ref().is_none_or(|(known, _)| *known != epoch) {
@@ -159,7 +159,7 @@ impl Shared {
             let written = client.as_mut().map(|(_, open)| open.produce(&self.topic, &[b"probe"]));
             match written {
                 Some(Ok(Ok(_))) => {
-                    self.acknowledged.lock().expect("no panic").push(Instant::now());
+                    self.acknowledged.lock().expect("no thread panicked").push(Instant::now());
                     thread::park_timeout(PACE);
                 }
                 Some(Ok(Err(_))) => thread::park_timeout(RETRY),
@@ -178,7 +178,7 @@ impl Shared {
             return Ok(None);
         };
         let client = connected(*address)?;
-        let mut leader = self.leader.lock().expect("no panic");
+        let mut leader = self.leader.lock().expect("no thread panicked");
         if leader.epoch != epoch {
             return Ok(None);
         }

@@ -28,7 +28,7 @@ pub struct Process {
 
 impl Process {
     pub fn new(name: &'static str, folder: &Path, program: PathBuf) -> Process {
-        fs::create_dir_all(folder).expect("a writable folder");
+        fs::create_dir_all(folder).expect("the directory is writable");
         Process {
             name,
             folder: folder.to_owned(),
@@ -56,7 +56,7 @@ impl Process {
         let mut command = Command::new("sh");
         command.args(["-c", &format!("exec {} \"$@\"", self.prefix), "sh"]).arg(&self.program);
         command.args(&self.arguments).envs(self.environment.iter().cloned());
-        let output = File::create(self.folder.join("output")).expect("a writable folder");
+        let output = File::create(self.folder.join("output")).expect("the directory is writable");
         command.current_dir(&self.folder).stdin(Stdio::null());
         command.stdout(output.try_clone().expect("a descriptor")).stderr(output);
         self.child = Some(command.spawn().expect("sh can be started"));
@@ -74,7 +74,7 @@ impl Process {
     /// Kills the process with SIGKILL to simulate a crash.
     #[track_caller]
     pub fn kill(&mut self) {
-        let mut child = self.child.take().expect("it runs");
+        let mut child = self.child.take().expect("it is running");
         child.kill().expect("a child can be killed");
         child.wait().expect("a child can be waited for");
         self.keep_output();
@@ -83,7 +83,7 @@ impl Process {
     /// Sends a signal to the process.
     #[track_caller]
     pub fn signal(&self, signal: Signal) {
-        let child = self.child.as_ref().expect("it runs");
+        let child = self.child.as_ref().expect("it is running");
         kill_process(Pid::from_child(child), signal).expect("a child can be signalled");
     }
 
@@ -91,7 +91,7 @@ impl Process {
     #[track_caller]
     pub fn stop(&mut self) {
         self.signal(Signal::TERM);
-        let mut child = self.child.take().expect("it runs");
+        let mut child = self.child.take().expect("it is running");
         let status = until("the process ends", || child.try_wait().expect("it can be waited for"));
         self.keep_output();
         assert!(status.success(), "{} ended with {status}", self.name);

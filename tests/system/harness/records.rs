@@ -18,16 +18,16 @@ pub fn at(servers: &str) -> Settings {
 
 /// Writes records with their timestamps, and waits for the acknowledgments.
 pub async fn write(settings: &Settings, records: Vec<ProducerRecord>) {
-    let config = ProducerConfig::from_pairs(settings.clone()).expect("good properties");
-    let producer = Producer::new(config).expect("a producer");
+    let config = ProducerConfig::from_pairs(settings.clone()).expect("the config is valid");
+    let producer = Producer::new(config).expect("the config is valid");
     let mut deliveries = Vec::new();
     for record in records {
-        deliveries.push(producer.send(record).await.expect("room"));
+        deliveries.push(producer.send(record).await.expect("the record is queued"));
     }
     for delivery in deliveries {
-        delivery.await.expect("written");
+        delivery.await.expect("the write succeeds");
     }
-    producer.close(WAIT_TIMEOUT).await.expect("closed");
+    producer.close(WAIT_TIMEOUT).await.expect("close succeeds");
 }
 
 /// Reads all currently committed records of a topic, ordered by partition and offset.
@@ -35,19 +35,21 @@ pub async fn read(settings: &Settings, topic: &str) -> Vec<ConsumerRecord> {
     let own = [("isolation.level", "read_committed"), ("auto.offset.reset", "earliest")];
     let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let config = ConsumerConfig::from_pairs(settings.iter().cloned().chain(own));
-    let mut consumer = Consumer::new(config.expect("good properties")).expect("a consumer");
+    let mut consumer = Consumer::new(config.expect("the config is valid")).expect("a consumer");
     let partitions = consumer.partitions_for(topic).await.expect("a known topic");
-    let ends = consumer.end_offsets(&partitions).await.expect("answered");
+    let ends = consumer.end_offsets(&partitions).await.expect("the server responds");
     consumer.assign(&partitions).await.expect("assigned");
     let mut records = Vec::new();
     let begun = std::time::Instant::now();
     for (partition, end) in ends {
         while consumer.position(&partition).await.expect("a position") < end {
-            records.extend(consumer.poll(Duration::from_millis(100)).await.expect("readable"));
+            records.extend(
+                consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds"),
+            );
             assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "{topic} can't be read to its end");
         }
     }
-    consumer.close(WAIT_TIMEOUT).await.expect("closed");
+    consumer.close(WAIT_TIMEOUT).await.expect("close succeeds");
     records.sort_by_key(|record| (record.partition, record.offset));
     records
 }

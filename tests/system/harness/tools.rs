@@ -24,7 +24,7 @@ impl<'a> Tools<'a> {
     /// Runs a tool and returns its output, or its error output if it fails.
     pub fn run(&self, verb: &str, arguments: &[&str]) -> Result<String, String> {
         let path = self.setup.folder().join("client.properties");
-        fs::write(&path, &self.properties).expect("a writable folder");
+        fs::write(&path, &self.properties).expect("the directory is writable");
         let mut command = self.setup.command();
         command.args([verb, "--bootstrap-server", &self.address.to_string(), "--command-config"]);
         let Output { status, stdout, stderr } =

@@ -17,7 +17,7 @@ pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
         if let Some(seen) = look() {
             return seen;
         }
-        assert!(Instant::now() < deadline, "not seen in {WAIT_TIMEOUT:?}: {what}");
+        assert!(Instant::now() < deadline, "timed out after {WAIT_TIMEOUT:?} waiting for: {what}");
         thread::park_timeout(PAUSE);
     }
 }

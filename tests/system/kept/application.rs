@@ -30,10 +30,11 @@ pub async fn start(servers: &str, folder: &Path) -> KafkaStreams {
     ]);
     let builder = StreamsBuilder::new(&config);
     steps(&builder).expect("valid steps");
-    let streams = KafkaStreams::new(&builder.build().expect("valid"), config).expect("valid");
-    streams.start().expect("started");
+    let streams = KafkaStreams::new(&builder.build().expect("the config is valid"), config)
+        .expect("the config is valid");
+    streams.start().expect("startup succeeds");
     let running = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running)).await;
-    running.expect("in time").expect("it runs");
+    running.expect("no timeout").expect("it is running");
     streams
 }
 

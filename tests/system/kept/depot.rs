@@ -28,7 +28,7 @@ fn continues(setup: Setup) {
     storage::continue_topics(&depot);
     storage::continue_table(&depot);
     queue::continue_group(&depot);
-    let inventory = fs::read_to_string(golden().join(INVENTORY)).expect("readable");
+    let inventory = fs::read_to_string(golden().join(INVENTORY)).expect("the read succeeds");
     joins::continue_queries(&mut depot, &inventory);
     depot.node.stop();
 }
@@ -42,7 +42,7 @@ fn depot_opens_whole_and_continues() {
 fn depot_is_restored_from_its_bucket_and_continues() {
     let setup = unpack(&golden().join(ARCHIVE));
     for state in ["data", "sql/state"] {
-        fs::remove_dir_all(setup.folder().join(state)).expect("removed");
+        fs::remove_dir_all(setup.folder().join(state)).expect("the removal succeeds");
     }
     let data = format!("log.dirs={}", setup.data.display());
     run(&setup, &["--from", STORE_URL, "--override", &data]).expect("restored");
@@ -52,14 +52,15 @@ fn depot_is_restored_from_its_bucket_and_continues() {
 #[test]
 fn bucket_without_images_is_adopted_and_an_empty_one_is_not() {
     let setup = unpack(&golden().join(ARCHIVE)).set("ottla.remote.snapshot.interval.ms", -1);
-    fs::remove_dir_all(folder(&setup).join("metadata")).expect("removed");
+    fs::remove_dir_all(folder(&setup).join("metadata")).expect("the removal succeeds");
     let empty = setup.folder().join("empty");
     let setup = setup.set("ottla.remote.storage.url", url(&empty));
     has(&setup.fail().output, &["has no objects of this cluster", "replace.id=none"]);
     assert!(!empty.exists(), "the node wrote to the wrong bucket");
 
     // The records of the diskless topic must come from the bucket.
-    fs::remove_dir_all(setup.data.join(format!("{}-0", storage::DISKLESS_TOPIC))).expect("removed");
+    fs::remove_dir_all(setup.data.join(format!("{}-0", storage::DISKLESS_TOPIC)))
+        .expect("the removal succeeds");
     let depot = Depot::start(setup.set("ottla.remote.storage.url", STORE_URL));
     confirmed_id(&depot.setup, &folder(&depot.setup));
     storage::continue_topics(&depot);
@@ -75,7 +76,7 @@ fn write_the_depot() {
     let mut depot = Depot::start(setup());
     storage::begin(&depot);
     let inventory = joins::begin(&mut depot);
-    fs::write(golden().join(INVENTORY), inventory).expect("written");
+    fs::write(golden().join(INVENTORY), inventory).expect("the write succeeds");
     let member = queue::begin(&depot);
     // A clean shutdown writes the last snapshots. The member still holds its records then.
     let Depot { node, setup, runtime, .. } = depot;

@@ -14,12 +14,12 @@ pub fn of(shop: &Shop) -> Vec<String> {
     };
     add("topic", words(&shop.tool("topics", &["--list"])));
     add("group", words(&shop.tool("consumer-groups", &["--list"])));
-    let queries = shop.sql.run("SHOW QUERIES;").expect("answered");
+    let queries = shop.sql.run("SHOW QUERIES;").expect("the server responds");
     let ids = queries.lines().skip(1).filter_map(|line| line.split(',').next());
     add("query", ids.map(str::to_owned).collect());
     let asked = |path: &str| shop.registry.told("GET", path, "");
-    let schemas: Value =
-        serde_json::from_str(&asked("/schemas?deleted=true&subjectPrefix=:*:")).expect("JSON");
+    let schemas: Value = serde_json::from_str(&asked("/schemas?deleted=true&subjectPrefix=:*:"))
+        .expect("valid JSON");
     let schema = |schema: &Value| {
         let kind = schema["schemaType"].as_str().unwrap_or("AVRO");
         format!(

@@ -36,7 +36,8 @@ const SETTLED: Duration = Duration::from_secs(15);
 
 #[test]
 fn state_from_the_last_release_resumes() {
-    let inventory = std::fs::read_to_string(golden().join("inventory.txt")).expect("readable");
+    let inventory =
+        std::fs::read_to_string(golden().join("inventory.txt")).expect("the read succeeds");
     goes_on(Shop::unpack(&golden().join("shop.tar.gz")), &inventory);
 }
 
@@ -71,7 +72,7 @@ fn write_the_state_of_this_release() {
     let mut shop = Shop::open();
     shop.begin();
     let names = inventory::of(&shop).join("\n") + "\n";
-    std::fs::write(golden().join("inventory.txt"), names).expect("written");
+    std::fs::write(golden().join("inventory.txt"), names).expect("the write succeeds");
     shop.stop_work();
     shop.pack(&golden().join("shop.tar.gz"));
 }

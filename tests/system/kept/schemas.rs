@@ -67,7 +67,7 @@ pub fn go_on(registry: &Part, differences: &mut Differences) {
         ("deleted", "GET", "/subjects/old/versions", "", "404"),
     ];
     for (what, method, path, body, expected) in rows {
-        let (status, body) = registry.ask(method, path, body).expect("an answer");
+        let (status, body) = registry.ask(method, path, body).expect("the server responds");
         let id = super::inventory::field(&body, "id").filter(|_| status == 200);
         let found = id.map_or(status.to_string(), |id| format!("{status} id {id}"));
         differences.compare(what, &[found], &[expected]);

@@ -86,7 +86,7 @@ impl Shop {
         );
         let mut connect = Part::connect(&folder, address, &settings);
         connect.start();
-        let runtime = Runtime::new().expect("a runtime");
+        let runtime = Runtime::new().expect("the runtime starts");
         let mut shop =
             Shop { application: None, sql, connect, registry, node: Some(node), setup, runtime };
         if shop.tool("topics", &["--list"]).contains("orders") {
@@ -225,16 +225,16 @@ impl Shop {
         for part in [&mut self.connect, &mut self.registry] {
             part.process.stop();
         }
-        self.node.take().expect("it runs").stop();
+        self.node.take().expect("it is running").stop();
     }
 
     /// Kills the node and the registry, and deletes all state except the connectors' files. The
     /// other services must already be stopped.
     pub fn lose(mut self) -> Setup {
-        self.node.take().expect("it runs").kill();
+        self.node.take().expect("it is running").kill();
         self.registry.process.kill();
         for state in ["data", "state", "sql/state"] {
-            fs::remove_dir_all(self.setup.folder().join(state)).expect("removed");
+            fs::remove_dir_all(self.setup.folder().join(state)).expect("the removal succeeds");
         }
         self.setup
     }
@@ -281,7 +281,7 @@ impl Shop {
         let path = self.setup.folder().join("connect/lines.txt");
         // Rewriting the file would truncate it, and the source could then read it from the start.
         let file = fs::File::options().create(true).append(true).open(path);
-        file.and_then(|mut file| file.write_all(lines.as_bytes())).expect("written");
+        file.and_then(|mut file| file.write_all(lines.as_bytes())).expect("the write succeeds");
     }
 
     /// Waits until the sink connector has written each of these lines exactly once.

@@ -101,9 +101,10 @@ struct Reader {
 
 impl Reader {
     fn new(registry: &str) -> Reader {
-        let registry = RegistryClient::new(RegistryClientConfig::new(registry)).expect("valid");
+        let registry =
+            RegistryClient::new(RegistryClientConfig::new(registry)).expect("the config is valid");
         let deserializer = Deserializer::new(Arc::new(registry), Field::Value);
-        Reader { deserializer, runtime: Runtime::new().expect("a runtime") }
+        Reader { deserializer, runtime: Runtime::new().expect("the runtime starts") }
     }
 
     /// Decodes an order. The lookup of a new schema is retried until the registry responds.
@@ -143,12 +144,12 @@ fn runs_until_it_is_stopped() {
     let builder = StreamsBuilder::new(&config);
     steps(&builder, Reader::new(&registry)).expect("valid steps");
     let topology = builder.build().expect("a valid topology");
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     runtime.block_on(async {
-        let streams = KafkaStreams::new(&topology, config).expect("valid");
+        let streams = KafkaStreams::new(&topology, config).expect("the config is valid");
         streams.set_state_listener(|state, _| println!("state {state}")).expect("not started");
         let mut stop = signal(SignalKind::terminate()).expect("signals can be caught");
-        streams.start().expect("started");
+        streams.start().expect("startup succeeds");
         tokio::select! {
             ended = streams.wait_for(State::NotRunning) => panic!("it ended by itself: {ended:?}"),
             _ = stop.recv() => assert!(streams.close(WAIT_TIMEOUT).await, "it closes in time"),

@@ -110,7 +110,7 @@ impl Company {
         );
         let cluster = Cluster::start_on(placed.collect(), Voters::InLog, &settings);
         for (topic, partitions) in TOPICS {
-            cluster.client(1).create_replicated(topic, (partitions, 3), &[]);
+            cluster.client(1).create_replicated(topic, partitions, 3, &[]);
         }
         let user = |name| Login::new(&cluster, name);
         let users = Users {
@@ -120,7 +120,7 @@ impl Company {
             connect: user("connect"),
             streams: user("streams"),
         };
-        let folder = TempDir::new().expect("a temporary directory");
+        let folder = TempDir::new().expect("temp dir is created");
         let place =
             |name: &str, port| (folder.path().join(name), SocketAddrV4::new(own_host(), port));
         let (registry_folder, address) = place("registry", 8081);
@@ -144,7 +144,7 @@ impl Company {
                 process.prefix = PrivateNetwork::prefix(group);
             }
         }
-        let runtime = Runtime::new().expect("a runtime");
+        let runtime = Runtime::new().expect("the runtime starts");
         let settings = users.clients.settings(&cluster);
         registry.settings = users.registry.lines(&cluster, "kafkastore.");
         registry.start();
@@ -234,7 +234,7 @@ impl Company {
     pub fn new_folder(&mut self) -> PathBuf {
         let name = self.new_name("machine");
         let folder = self.folder.path().join(name);
-        std::fs::create_dir(&folder).expect("a new folder");
+        std::fs::create_dir(&folder).expect("the directory is writable");
         folder
     }
 
@@ -247,7 +247,7 @@ impl Company {
     /// Pauses the input, changes it, and resumes it.
     #[track_caller]
     pub fn change_input(&mut self, change: impl FnOnce(&mut Writer)) {
-        let mut writer = self.writing.take().expect("orders come").pause(&self.runtime);
+        let mut writer = self.writing.take().expect("the writer is running").pause(&self.runtime);
         change(&mut writer);
         self.writing = Some(Writing::start(&self.runtime, writer));
     }
@@ -260,7 +260,7 @@ impl Company {
     /// Pauses the input, and compares all results with the expected results.
     #[track_caller]
     pub fn judge(&mut self, event: &str) {
-        let writer = self.writing.take().expect("orders come").pause(&self.runtime);
+        let writer = self.writing.take().expect("the writer is running").pause(&self.runtime);
         let expected = Expected::of(&writer);
         let begun = Instant::now();
         loop {
@@ -334,7 +334,7 @@ impl Company {
 
     /// Shuts everything down cleanly.
     pub fn close(mut self) {
-        let writer = self.writing.take().expect("orders come").pause(&self.runtime);
+        let writer = self.writing.take().expect("the writer is running").pause(&self.runtime);
         println!("{} orders in all", writer.orders.len());
         self.runtime.block_on(writer.close());
         self.readers.drain(..).for_each(|reader| reader.close(&self.runtime));

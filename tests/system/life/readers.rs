@@ -48,7 +48,7 @@ impl Reader {
     /// Describes which of the first `clicks` clicks the group has not seen, if any.
     pub fn missing(&self, clicks: usize) -> Option<String> {
         assert!(!self.member.task.is_finished(), "the {} reader has ended", self.protocol);
-        let seen = self.seen.lock().expect("no panic");
+        let seen = self.seen.lock().expect("no thread panicked");
         let missing: Vec<String> = (0..clicks)
             .map(|number| number.to_string())
             .filter(|number| !seen.contains(number))
@@ -80,7 +80,7 @@ impl Member {
         settings: &Settings,
         seen: &Arc<Mutex<BTreeSet<String>>>,
     ) -> Member {
-        let config = ConsumerConfig::from_pairs(settings.clone()).expect("good properties");
+        let config = ConsumerConfig::from_pairs(settings.clone()).expect("the config is valid");
         let is_over = Arc::new(AtomicBool::new(false));
         let task = runtime.spawn(read(config, Arc::clone(seen), Arc::clone(&is_over)));
         Member { is_over, task }
@@ -88,7 +88,7 @@ impl Member {
 
     fn close(self, runtime: &Runtime) {
         self.is_over.store(true, Ordering::Relaxed);
-        runtime.block_on(self.task).expect("it closes in order");
+        runtime.block_on(self.task).expect("close succeeds");
     }
 }
 
@@ -97,12 +97,12 @@ async fn read(
     seen: Arc<Mutex<BTreeSet<String>>>,
     is_over: Arc<AtomicBool>,
 ) {
-    let mut consumer = Consumer::new(config).expect("a consumer");
+    let mut consumer = Consumer::new(config).expect("the config is valid");
     consumer.subscribe(["clicks"]).await.expect("subscribed");
     while !is_over.load(Ordering::Relaxed) {
-        let records = consumer.poll(Duration::from_millis(100)).await.expect("readable");
+        let records = consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds");
         let values = records.iter().map(|record| text(record.value.as_ref()));
-        seen.lock().expect("no panic").extend(values);
+        seen.lock().expect("no thread panicked").extend(values);
     }
-    consumer.close(WAIT_TIMEOUT).await.expect("closed");
+    consumer.close(WAIT_TIMEOUT).await.expect("close succeeds");
 }

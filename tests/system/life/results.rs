@@ -24,7 +24,7 @@ impl Results {
         let own = [("isolation.level", "read_committed"), ("auto.offset.reset", "earliest")];
         let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let config = ConsumerConfig::from_pairs(settings.iter().cloned().chain(own));
-        let consumer = Consumer::new(config.expect("good properties")).expect("a consumer");
+        let consumer = Consumer::new(config.expect("the config is valid")).expect("a consumer");
         Results { topic, consumer, each: BTreeMap::new(), latest: BTreeMap::new() }
     }
 
@@ -60,9 +60,11 @@ async fn read_on(consumer: &mut Consumer, topic: &str) -> Vec<ConsumerRecord> {
         consumer.assign(&partitions).await.expect("assigned");
     }
     let mut records = Vec::new();
-    for (partition, end) in consumer.end_offsets(&partitions).await.expect("answered") {
+    for (partition, end) in consumer.end_offsets(&partitions).await.expect("the server responds") {
         while consumer.position(&partition).await.expect("a position") < end {
-            records.extend(consumer.poll(Duration::from_millis(100)).await.expect("readable"));
+            records.extend(
+                consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds"),
+            );
         }
     }
     records

@@ -66,9 +66,10 @@ impl Writer {
             ProducerRecord::new("customers", name_of(&customer)).with_key(customer)
         });
         records::write(settings, customers.collect()).await;
-        let registry = RegistryClient::new(RegistryClientConfig::new(registry)).expect("valid");
+        let registry =
+            RegistryClient::new(RegistryClientConfig::new(registry)).expect("the config is valid");
         let registry = Arc::new(registry);
-        let config = ProducerConfig::from_pairs(settings.clone()).expect("good properties");
+        let config = ProducerConfig::from_pairs(settings.clone()).expect("the config is valid");
         Writer {
             orders: Vec::new(),
             visits: BTreeMap::new(),
@@ -76,7 +77,7 @@ impl Writer {
             clicks: 0,
             lines: 0,
             file: File::create(file).expect("writable"),
-            producer: Producer::new(config).expect("a producer"),
+            producer: Producer::new(config).expect("the config is valid"),
             serializer: serializer(&registry, 0),
             registry,
             columns: 0,
@@ -122,33 +123,33 @@ impl Writer {
             let value = self.value(id, amount).await;
             let record = ProducerRecord::new("orders", value).with_key(customer.clone());
             let record = record.with_timestamp(self.last_ms);
-            let delivery = self.producer.send(record).await.expect("room");
+            let delivery = self.producer.send(record).await.expect("the record is queued");
             let topic = self.visited[sent.len() % self.visited.len()].clone();
             for record in [
                 ProducerRecord::new(topic, "visit").with_key(customer.clone()),
                 ProducerRecord::new("clicks", self.clicks.to_string()),
             ] {
-                others.push(self.producer.send(record).await.expect("room"));
+                others.push(self.producer.send(record).await.expect("the record is queued"));
             }
             *self.visits.entry(customer.clone()).or_default() += 1;
             self.clicks += 1;
-            writeln!(self.file, "line-{}", self.lines).expect("room");
+            writeln!(self.file, "line-{}", self.lines).expect("the write is accepted");
             self.lines += 1;
             sent.push((Order { id, customer, amount, at: self.last_ms, partition: 0 }, delivery));
         }
         for (order, delivery) in sent {
-            let partition = delivery.await.expect("written").partition.partition;
+            let partition = delivery.await.expect("the write succeeds").partition.partition;
             self.orders.push(Order { partition, ..order });
         }
         for delivery in others {
-            delivery.await.expect("written");
+            delivery.await.expect("the write succeeds");
         }
         self
     }
 
     /// Closes the producer.
     pub async fn close(self) {
-        self.producer.close(WAIT_TIMEOUT).await.expect("closed");
+        self.producer.close(WAIT_TIMEOUT).await.expect("close succeeds");
     }
 }
 

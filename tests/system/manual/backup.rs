@@ -49,7 +49,7 @@ impl Machine {
         }
         for line in script.lines() {
             match line {
-                "systemctl stop ottla" => drop(self.node.take().expect("it runs").stop()),
+                "systemctl stop ottla" => drop(self.node.take().expect("it is running").stop()),
                 "systemctl start ottla" => self.node = Some(self.setup.start()),
                 _ if line.contains("systemctl") => panic!("the test cannot do this: {line}"),
                 _ => drop(self.run(line)),
@@ -74,7 +74,7 @@ impl Machine {
 
 #[test]
 fn a_backup_brings_records_offsets_and_statements_back_here_and_on_another_machine() {
-    let backups = tempfile::tempdir().expect("a folder");
+    let backups = tempfile::tempdir().expect("temp dir is created");
     let mut old = Machine::new();
     old.run(
         r#"at='--bootstrap-server localhost:9092'
@@ -89,8 +89,8 @@ fn a_backup_brings_records_offsets_and_statements_back_here_and_on_another_machi
 
     old.follow("Restore a node", backups.path(), &[]);
     old.has_the_shop();
-    old.node.take().expect("it runs").stop();
-    fs::remove_dir_all(&old.setup.data).expect("removed");
+    old.node.take().expect("it is running").stop();
+    fs::remove_dir_all(&old.setup.data).expect("the removal succeeds");
 
     let mut new = Machine::new();
     let hosts = [("old-host", old.host()), ("new-host", new.host())];

@@ -76,7 +76,8 @@ fn check_ports(file: &str, hosts: [Ipv4Addr; 3]) {
     for (name, host) in NAMES.into_iter().zip(hosts) {
         let service = below(file, &format!("{name}:"));
         for published in items(&service, "ports:") {
-            let ports = published.strip_prefix("127.0.0.1:").expect("the host's loopback alone");
+            let ports =
+                published.strip_prefix("127.0.0.1:").expect("the port is bound to loopback");
             let (outer, inner) = ports.split_once(':').expect("two ports");
             TcpStream::connect(format!("{host}:{inner}")).expect(&published);
             // The container's port is advertised to clients.
@@ -89,7 +90,7 @@ fn check_ports(file: &str, hosts: [Ipv4Addr; 3]) {
 #[test]
 fn the_nodes_of_the_compose_file_form_a_cluster_that_outlives_a_restart_and_one_of_them() {
     let file = read("packaging/docker-compose.yml");
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("temp dir is created");
     let hosts = NAMES.map(|_| own_host());
     let run = |script: &str| shell::run(folder.path(), script);
 

@@ -9,9 +9,9 @@ use super::pages::{path, read};
 
 /// Returns the pages in a directory, relative to the repository root.
 fn pages(folder: &str) -> Vec<String> {
-    let entries = fs::read_dir(path(folder)).expect("a folder");
+    let entries = fs::read_dir(path(folder)).expect("the directory exists");
     let names = entries
-        .map(|entry| entry.expect("readable").file_name())
+        .map(|entry| entry.expect("the read succeeds").file_name())
         .map(|name| format!("{folder}{}", name.to_string_lossy()));
     names.filter(|name| name.ends_with(".md")).collect()
 }

@@ -67,7 +67,7 @@ impl Scraped {
 /// Returns the dashboard's queries, each with its legend.
 fn of_dashboard() -> Vec<String> {
     let dashboard = read("packaging/monitoring/grafana-dashboard.json");
-    let dashboard: Value = serde_json::from_str(&dashboard).expect("JSON");
+    let dashboard: Value = serde_json::from_str(&dashboard).expect("valid JSON");
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let text = |value: &Value| value.as_str().expect("a text").to_owned();
     let targets = list(&dashboard["panels"]).into_iter().flat_map(|panel| list(&panel["targets"]));

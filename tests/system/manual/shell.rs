@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 
 /// Returns a `PATH` in which `ottla` is the binary of this build.
 pub fn search_path() -> String {
-    let folder = Path::new(env!("CARGO_BIN_EXE_ottla")).parent().expect("it lies in a folder");
+    let folder = Path::new(env!("CARGO_BIN_EXE_ottla")).parent().expect("the path has a parent");
     format!("{}:{}", folder.display(), std::env::var("PATH").unwrap_or_default())
 }
 

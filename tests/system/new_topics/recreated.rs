@@ -28,7 +28,9 @@ fn recreate(setup: &Setup, configs: &[(&str, &str)]) -> Client {
 #[track_caller]
 fn write(client: &mut Client, value: &[u8], count: usize) {
     for _ in 0..count {
-        until("a record is written", || client.produce(TOPIC, &[value]).expect("an answer").ok());
+        until("a record is written", || {
+            client.produce(TOPIC, &[value]).expect("the server responds").ok()
+        });
     }
 }
 
@@ -74,7 +76,7 @@ fn recovery_point_of_the_old_topic_does_not_hide_records_from_the_journal() {
 fn log_that_cannot_be_opened_is_deleted_with_its_topic() {
     let setup = Setup::new();
     start_with_records(&setup, 1).stop();
-    fs::write(setup.data.join("t-0/partition.metadata"), "damaged").expect("written");
+    fs::write(setup.data.join("t-0/partition.metadata"), "damaged").expect("the write succeeds");
     let node = setup.start();
     write(&mut recreate(&setup, &[]), b"new", 1);
     node.stop();
@@ -88,7 +90,8 @@ fn move_to(setup: &Setup, directory: &Path, options: &[&str]) {
         r#"{{"topic":"t","partition":0,"replicas":[1],"log_dirs":["{}"]}}"#,
         directory.display()
     );
-    fs::write(&file, format!(r#"{{"version":1,"partitions":[{partition}]}}"#)).expect("written");
+    fs::write(&file, format!(r#"{{"version":1,"partitions":[{partition}]}}"#))
+        .expect("the write succeeds");
     let file = file.display().to_string();
     let arguments = [&["--execute", "--reassignment-json-file", &file], options].concat();
     tool(setup, "reassign-partitions", &arguments);
@@ -117,7 +120,7 @@ fn unfinished_copy_of_the_old_topic_is_not_adopted() {
     move_to(&setup, &good, &["--replica-alter-log-dirs-throttle", "1000"]);
     until_true("the copy has records", || has_copied_records(&good));
     node.stop();
-    fs::remove_dir_all(&bad).expect("removed");
+    fs::remove_dir_all(&bad).expect("the removal succeeds");
     fs::write(&bad, "").expect("a file in place of the directory");
     let _node = setup.start();
     assert_eq!(recreate(&setup, &[]).end_offset(TOPIC), 0);
@@ -130,7 +133,7 @@ fn directory_of_a_topic_that_differs_in_case_is_left_untouched() {
     let node = start_with_records(&setup, 1);
     // Opening a log removes such files.
     let witness = setup.data.join("t-0/witness.tmp");
-    fs::write(&witness, "").expect("written");
+    fs::write(&witness, "").expect("the write succeeds");
     std::os::unix::fs::symlink("t-0", setup.data.join("T-0")).expect("a link");
     Client::to(node.address).create_topic("T", 1, &[]);
     node.says("cannot create a log");

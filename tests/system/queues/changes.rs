@@ -71,10 +71,10 @@ async fn job_is_delivered_again_after(arguments: &str) {
         member_id: Some("hanging".to_owned()),
         ..ShareFetchRequest::default()
     };
-    assert_eq!(hanging.call(&session, 1).expect("a response").error_code, 0);
+    assert_eq!(hanging.call(&session, 1).expect("the server responds").error_code, 0);
     let mut member = queue.member().await;
     accept(&mut member, &["job"]).await;
-    member.close(WAIT_TIMEOUT).await.expect("closed");
+    member.close(WAIT_TIMEOUT).await.expect("close succeeds");
     queue.tool("share-groups", &format!("--group {GROUP} {arguments}"));
     accept(&mut queue.member().await, &["job"]).await;
 }

@@ -24,7 +24,9 @@ fn recreate(setup: &Setup, suffix: &str) -> String {
     let topics = tools.run("topics", &["--list"]).expect("listed");
     let topic = topics.lines().find(|topic| topic.ends_with(suffix)).expect("a state topic");
     tools.run("topics", &["--delete", "--topic", topic]).expect("deleted");
-    tools.run("topics", &["--create", "--if-not-exists", "--topic", topic]).expect("created");
+    tools
+        .run("topics", &["--create", "--if-not-exists", "--topic", topic])
+        .expect("creation succeeds");
     topic.to_owned()
 }
 
@@ -46,7 +48,7 @@ fn sql_server_rejects_statements_without_writing_them() {
             "CREATE STREAM {name} (v INT) WITH (kafka_topic='t', value_format='JSON', partitions=1);"
         ))
     };
-    create("before").expect("created");
+    create("before").expect("creation succeeds");
     let topic = recreate(&setup, "command_topic");
     let error = create("later").expect_err("rejected");
     assert_empty(&setup, &topic);
@@ -67,7 +69,7 @@ fn registry_rejects_changes_and_still_serves_its_schemas() {
     for _ in 0..2 {
         let response = registry.ask("POST", "/subjects/later/versions", r#"{"schema":"\"long\""}"#);
         assert_empty(&setup, &topic);
-        let (status, body) = response.expect("a response");
+        let (status, body) = response.expect("the server responds");
         assert!(status == 500 && body.contains(RECREATED), "{status} {body}");
     }
     assert_eq!(registry.told("GET", "/subjects", ""), r#"["before"]"#);
@@ -85,6 +87,6 @@ fn connect_worker_rejects_configurations_without_writing_them() {
     let topic = recreate(&setup, "connect-config");
     let response = worker.ask("PUT", "/connectors/later/config", config);
     assert_empty(&setup, &topic);
-    let (status, body) = response.expect("a response");
+    let (status, body) = response.expect("the server responds");
     assert!(status == 500 && body.contains(RECREATED), "{status} {body}");
 }

@@ -20,18 +20,18 @@ async fn partition_without_a_delivery_keeps_its_start_while_workers_restart() {
     let probes = loop {
         assert!(begun.elapsed() < WAIT_TIMEOUT, "no delivery");
         queue.send(0, "probe").await;
-        let records = member.poll(Duration::from_millis(200)).await.expect("records");
+        let records = member.poll(Duration::from_millis(200)).await.expect("the poll succeeds");
         if !records.is_empty() {
             break records;
         }
     };
     commit(&mut member, &probes, AcknowledgeType::Accept).await;
-    member.close(WAIT_TIMEOUT).await.expect("closed");
+    member.close(WAIT_TIMEOUT).await.expect("close succeeds");
     let queue = queue.crash(|_| {});
     queue.send(1, "job").await;
     let mut member = queue.member().await;
     loop {
-        let records = member.poll(WAIT_TIMEOUT).await.expect("records");
+        let records = member.poll(WAIT_TIMEOUT).await.expect("the poll succeeds");
         assert!(!records.is_empty(), "the job was skipped");
         if records.iter().any(|record| record.partition == 1) {
             break;
@@ -49,7 +49,7 @@ async fn new_jobs_are_delivered_after_a_truncation(mut queue: Queue, new_jobs: &
     }
     let mut member = queue.member().await;
     accept(&mut member, &old_jobs).await;
-    member.close(WAIT_TIMEOUT).await.expect("closed");
+    member.close(WAIT_TIMEOUT).await.expect("close succeeds");
     queue = queue.crash(|setup| {
         let segment = setup.data.join(format!("{TOPIC}-0/{:020}.log", 0));
         let bytes = fs::read(&segment).expect("a segment");
@@ -64,7 +64,7 @@ async fn new_jobs_are_delivered_after_a_truncation(mut queue: Queue, new_jobs: &
     accept(&mut member, new_jobs).await;
     queue.node.says("the group continues at offset 1");
     // The next load does not rewind the group again.
-    member.close(WAIT_TIMEOUT).await.expect("closed");
+    member.close(WAIT_TIMEOUT).await.expect("close succeeds");
     queue.send(0, "later").await;
     accept(&mut queue.member().await, &["later"]).await;
 }

@@ -66,7 +66,7 @@ impl Queue {
 
 /// Waits for the next records, which must be these jobs.
 pub async fn take(member: &mut ShareConsumer, jobs: &[&str]) -> Vec<ShareRecord> {
-    let records = member.poll(WAIT_TIMEOUT).await.expect("records");
+    let records = member.poll(WAIT_TIMEOUT).await.expect("the poll succeeds");
     assert_eq!(records.iter().filter_map(|record| record.value_str()).collect::<Vec<_>>(), jobs);
     records
 }

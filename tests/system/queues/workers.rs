@@ -24,7 +24,7 @@ async fn records_that_wait_in_the_consumer_keep_their_locks() {
     let settings = [("max.poll.records", "1"), ("fetch.max.wait.ms", "3000")];
     let mut member = member(&cluster.bootstrap(), &settings).await;
     for _ in 0..3 {
-        let records = member.poll(WAIT_TIMEOUT).await.expect("records");
+        let records = member.poll(WAIT_TIMEOUT).await.expect("the poll succeeds");
         assert_eq!(records.iter().map(|record| record.delivery_count).collect::<Vec<_>>(), [1]);
         let begun = Instant::now();
         until_true("the job is done", || begun.elapsed() >= WORK);

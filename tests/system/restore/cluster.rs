@@ -17,7 +17,7 @@ use crate::tiered::stage::{QUICK, TIERED, TOPIC, offloaded, read, write};
 #[test]
 fn three_nodes_come_back_as_one_that_grows_again() {
     let bucket = Bucket::start();
-    let folder = tempfile::tempdir().expect("a temporary directory");
+    let folder = tempfile::tempdir().expect("temp dir is created");
     let (store, url, endpoint) = match &bucket {
         Some(bucket) => (bucket.store("east"), format!("s3://{NAME}/east"), bucket.endpoint()),
         None => (store(folder.path()), url(folder.path()), String::new()),
@@ -29,8 +29,8 @@ fn three_nodes_come_back_as_one_that_grows_again() {
     let shared = format!("{QUICK}{OFTEN}ottla.remote.storage.url={url}\n");
     let mut lost = Cluster::start_on(vec![machine(), machine(), machine()], Voters::InLog, &shared);
     let tiered = [&TIERED[..], &[("min.insync.replicas", "2")]].concat();
-    lost.client(1).create_replicated(TOPIC, (1, 3), &tiered);
-    lost.client(1).create_replicated("orders", (1, 1), &[DISKLESS]);
+    lost.client(1).create_replicated(TOPIC, 1, 3, &tiered);
+    lost.client(1).create_replicated("orders", 1, 1, &[DISKLESS]);
     write(&mut lost.client(lost.leader(TOPIC, 0)), 0..105);
     // A different controller writes the next metadata images, and the segments span two leader
     // epochs.
@@ -66,7 +66,7 @@ fn three_nodes_come_back_as_one_that_grows_again() {
     let first = first.shell(&format!("{environment}\n[ $2 = start ] && exec {printed}"));
     let restored = first.start();
     let mut client = Client::to(restored.address);
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     write(&mut client, 205..305);
     offloaded(&mut client, 305);
     read(&mut client, 0..305);
@@ -88,7 +88,7 @@ fn three_nodes_come_back_as_one_that_grows_again() {
     let moved = format!(
         r#"{{"version":1,"partitions":[{{"topic":"{TOPIC}","partition":0,"replicas":[8]}}]}}"#
     );
-    fs::write(&plan, moved).expect("written");
+    fs::write(&plan, moved).expect("the write succeeds");
     tool(
         &first,
         &format!("reassign-partitions --execute --reassignment-json-file {}", plan.display()),

@@ -48,7 +48,7 @@ fn stopped(lines: &str) -> Setup {
 fn is_acknowledged(client: &mut Client, topic: &str) -> bool {
     let request =
         ProduceRequest { timeout_ms: 2_000, ..produce_request(topic, batch(&[b"unsure"])) };
-    let response = client.call(&request, 12).expect("a response");
+    let response = client.call(&request, 12).expect("the server responds");
     response.responses[0].partition_responses[0].error_code == 0
 }
 
@@ -63,7 +63,7 @@ fn wrong_prefix_is_rejected_and_a_copy_of_the_bucket_is_accepted() {
         assert!(!other.exists(), "the node wrote to the wrong bucket");
 
         copy(&bucket, &other);
-        fs::remove_dir_all(setup.data.join("orders-0")).expect("removed");
+        fs::remove_dir_all(setup.data.join("orders-0")).expect("the removal succeeds");
         let running = setup.start();
         assert_eq!(append(&mut Client::to(running.address), "orders", &["second"]), 1);
     }
@@ -76,7 +76,7 @@ fn second_cluster_is_rejected_without_images_and_with_the_same_cluster_id() {
     let second = node(NO_SNAPSHOTS).set(URL, url(&folder(&owner)));
     has(&second.fail().output, &["but this is cluster"]);
 
-    fs::remove_dir_all(&second.data).expect("removed");
+    fs::remove_dir_all(&second.data).expect("the removal succeeds");
     fs::create_dir(&second.data).expect("a directory");
     fs::copy(owner.data.join("meta.properties"), second.data.join("meta.properties"))
         .expect("copied");
@@ -105,7 +105,7 @@ fn directory_that_is_unmounted_under_a_running_node_is_not_written_to() {
     let _ = fs::remove_dir_all(&bucket);
     fs::rename(&unmounted, &bucket).expect("moved back");
     append(&mut client, "orders", &["third"]);
-    let found = values(&Runtime::new().expect("a runtime"), running.address, "orders");
+    let found = values(&Runtime::new().expect("the runtime starts"), running.address, "orders");
     assert_eq!(found[..2], ["first", "second"]);
 }
 
@@ -121,7 +121,7 @@ fn unreachable_bucket_holds_up_only_the_topics_that_need_it() {
     append(&mut client, "plain", &["unaffected"]);
     running.says("cannot check the identity of the bucket");
 
-    fs::remove_file(&bucket).expect("removed");
+    fs::remove_file(&bucket).expect("the removal succeeds");
     fs::rename(&away, &bucket).expect("moved back");
     assert_eq!(append(&mut client, "orders", &["second"]), 1);
 }
@@ -134,7 +134,7 @@ fn new_cluster_whose_bucket_is_unreachable_at_first_accepts_it_later() {
     Client::to(running.address).create_topic("orders", 1, &[DISKLESS]);
     running.kill();
 
-    fs::remove_file(folder(&setup)).expect("removed");
+    fs::remove_file(folder(&setup)).expect("the removal succeeds");
     let running = setup.start();
     append(&mut Client::to(running.address), "orders", &["first"]);
     confirmed_id(&setup, &folder(&setup));
@@ -146,7 +146,7 @@ fn lost_bucket_is_replaced_once_when_the_operator_names_its_id() {
     let running = setup.start();
     let lost = confirmed_id(&setup, &folder(&setup));
     running.stop();
-    fs::remove_dir_all(folder(&setup)).expect("removed");
+    fs::remove_dir_all(folder(&setup)).expect("the removal succeeds");
     has(&setup.fail().output, &[&format!("{REPLACE}={lost}")]);
 
     let setup = setup.set(REPLACE, &lost);
@@ -156,7 +156,7 @@ fn lost_bucket_is_replaced_once_when_the_operator_names_its_id() {
     assert_eq!(append(&mut client, "orders", &["second"]), 1, "the record on the disk is kept");
     running.stop();
 
-    fs::remove_dir_all(folder(&setup)).expect("removed");
+    fs::remove_dir_all(folder(&setup)).expect("the removal succeeds");
     has(&setup.fail().output, &["has no identity.json"]);
 }
 
@@ -171,7 +171,7 @@ fn bucket_with_only_remote_segments_is_adopted() {
     // As in a cluster that comes from Apache Kafka, neither side has an identity.
     let bucket = folder(&setup);
     let first = confirmed_id(&setup, &bucket);
-    fs::remove_file(bucket.join("identity.json")).expect("removed");
+    fs::remove_file(bucket.join("identity.json")).expect("the removal succeeds");
     tool(
         &setup,
         "configs --alter --entity-type brokers --entity-default --delete-config ottla.remote.storage.id",
@@ -182,18 +182,19 @@ fn bucket_with_only_remote_segments_is_adopted() {
 
 #[test]
 fn broker_with_a_wrong_prefix_does_not_join_its_cluster() {
-    let root = tempfile::tempdir().expect("a temporary directory");
+    let root = tempfile::tempdir().expect("temp dir is created");
     let bucket = root.path().join("bucket");
     let other = root.path().join("other");
     let settings = format!("{QUICK}{OFTEN}{URL}={}\n", url(&bucket));
     let mut cluster = Cluster::start(3, Voters::InLog, &settings);
-    cluster.client(1).create_replicated("orders", (1, 1), &[DISKLESS]);
+    cluster.client(1).create_replicated("orders", 1, 1, &[DISKLESS]);
     append(&mut cluster.client(cluster.leader("orders", 0)), "orders", &["first"]);
 
     let wrong = cluster.leader("orders", 0);
     cluster.stop(wrong);
-    let file = fs::read_to_string(cluster.file(wrong)).expect("readable");
-    fs::write(cluster.file(wrong), file.replace(&url(&bucket), &url(&other))).expect("written");
+    let file = fs::read_to_string(cluster.file(wrong)).expect("the read succeeds");
+    fs::write(cluster.file(wrong), file.replace(&url(&bucket), &url(&other)))
+        .expect("the write succeeds");
     has(&cluster.setup(wrong).fail().output, &["has no identity.json"]);
     assert!(!other.exists(), "the node wrote to the wrong bucket");
     assert_eq!(append(&mut cluster.client(cluster.leader("orders", 0)), "orders", &["second"]), 1);

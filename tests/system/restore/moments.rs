@@ -17,7 +17,7 @@ use crate::tiered::stage::{EARLIEST, TIERED, TOPIC, files, offloaded, offset_at,
 #[test]
 fn older_snapshots_are_made_to_fit_transactions_offsets_and_segments() {
     let setup = node("");
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     let lost = setup.start();
     let root = folder(&setup);
     let address = lost.address;
@@ -35,23 +35,23 @@ fn older_snapshots_are_made_to_fit_transactions_offsets_and_segments() {
     copy(&root.join("snapshots"), &earlier);
     let lost = setup.start();
     let mut client = Client::to(address);
-    runtime.block_on(committing.commit_transaction()).expect("committed");
-    runtime.block_on(aborting.abort_transaction()).expect("aborted");
+    runtime.block_on(committing.commit_transaction()).expect("the commit succeeds");
+    runtime.block_on(aborting.abort_transaction()).expect("the abort succeeds");
     let end = append(&mut client, "ledger", &["a", "b", "c", "d"]) + 4;
     commit(&setup, "ahead", "ledger", end);
     write(&mut client, 105..305);
     offloaded(&mut client, 305);
     settle(&store(&root), address, |_| true);
     lost.stop();
-    fs::remove_dir_all(&setup.data).expect("removed");
+    fs::remove_dir_all(&setup.data).expect("the removal succeeds");
     ids.iter().for_each(|id| copy(&earlier.join(id), &root.join("snapshots").join(id)));
     // The first segment has since expired, and one upload is incomplete.
     let segments = root.join(format!("{TOPIC}-{}/0", ids[0]));
     for name in files(&segments).iter().filter(|name| name.starts_with(&"0".repeat(20))) {
-        fs::remove_file(segments.join(name)).expect("removed");
+        fs::remove_file(segments.join(name)).expect("the removal succeeds");
     }
     let unfinished = segments.join(format!("{:020}-AAAAAAAAQACAAAAAAAAAAQ.log", 300));
-    fs::write(&unfinished, "half").expect("written");
+    fs::write(&unfinished, "half").expect("the write succeeds");
 
     let said = restore(&setup, &[]).expect("restored");
     has(&said, &["1 committed, 1 aborted", "log end offset: ahead", "the offsets 0 to 19"]);
@@ -78,10 +78,10 @@ fn diskless_topic_that_was_just_created_loses_nothing() {
     client.create_topic("orders", 1, &[DISKLESS]);
     append(&mut client, "orders", &["acknowledged"]);
     lost.kill();
-    fs::remove_dir_all(&setup.data).expect("removed");
+    fs::remove_dir_all(&setup.data).expect("the removal succeeds");
     restore(&setup, &[]).expect("restored");
     let restored = setup.start();
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     assert_eq!(values(&runtime, restored.address, "orders"), ["acknowledged"]);
 }
 
@@ -108,12 +108,12 @@ fn segments_that_a_restore_from_a_backup_discarded_do_not_come_back() {
     running.stop();
     let earlier = SystemTime::now() - Duration::from_secs(3600);
     for name in files(&segments) {
-        let file = fs::File::open(segments.join(name)).expect("readable");
-        file.set_modified(earlier).expect("an own file");
+        let file = fs::File::open(segments.join(name)).expect("the read succeeds");
+        file.set_modified(earlier).expect("the file opens");
     }
 
     copy(&backup, &setup.data);
-    fs::remove_dir_all(folder(&setup).join("metadata")).expect("removed");
+    fs::remove_dir_all(folder(&setup).join("metadata")).expect("the removal succeeds");
     let running = setup.start();
     let mut client = Client::to(running.address);
     write(&mut client, 105..205);
@@ -121,7 +121,7 @@ fn segments_that_a_restore_from_a_backup_discarded_do_not_come_back() {
     settle(&store(&folder(&setup)), running.address, |_| true);
     running.stop();
 
-    fs::remove_dir_all(&setup.data).expect("removed");
+    fs::remove_dir_all(&setup.data).expect("the removal succeeds");
     restore(&setup, &[]).expect("restored");
     let restored = setup.start();
     let mut client = Client::to(restored.address);

@@ -39,7 +39,7 @@ fn objects(root: &Path) -> [BTreeSet<String>; 3] {
 
 /// Returns the objects under `folder` that `is_wanted` selects by name and content.
 fn chosen(folder: &Path, is_wanted: impl Fn(&str, &[u8]) -> bool) -> Vec<PathBuf> {
-    let content = |name: &String| fs::read(folder.join(name)).expect("readable");
+    let content = |name: &String| fs::read(folder.join(name)).expect("the read succeeds");
     let names = files(folder).into_iter().filter(|name| is_wanted(name, &content(name)));
     names.map(|name| folder.join(name)).collect()
 }
@@ -51,17 +51,17 @@ fn restore_names_what_is_wrong_and_can_be_run_again() {
     has(&restore(&node(""), &[]).expect_err("an empty store"), &["has no image", "hint"]);
     has(&restore(&setup, &[]).expect_err("a node's data"), &["is not empty", "hint"]);
     assert!(setup.data.join(".kafka_cleanshutdown").exists());
-    fs::remove_dir_all(&setup.data).expect("removed");
+    fs::remove_dir_all(&setup.data).expect("the removal succeeds");
     let image = chosen(&root.join("metadata"), |_, _| true).pop();
     let has_record = |_: &str, content: &[u8]| content.windows(4).any(|part| part == b"kept");
     let piece = chosen(&root.join("snapshots").join(ledger), has_record).pop();
     for object in [image, piece].map(|object| object.expect("an object")) {
-        let whole = fs::read(&object).expect("readable");
+        let whole = fs::read(&object).expect("the read succeeds");
         let mut damaged = whole.clone();
         *damaged.last_mut().expect("a byte") ^= 1;
-        fs::write(&object, damaged).expect("written");
+        fs::write(&object, damaged).expect("the write succeeds");
         has(&restore(&setup, &[]).expect_err("damage"), &[&url(&object), "hint"]);
-        fs::write(&object, whole).expect("written");
+        fs::write(&object, whole).expect("the write succeeds");
     }
     let manifests =
         chosen(&root.join("snapshots").join(&tiered), |name, _| name.contains("manifest"));
@@ -79,12 +79,12 @@ fn restore_names_what_is_wrong_and_can_be_run_again() {
         .iter()
         .find(|path| path.extension().is_some_and(|end| end == "log"))
         .expect("a segment");
-    fs::remove_file(records).expect("removed");
+    fs::remove_file(records).expect("the removal succeeds");
     has(&restore(&setup, &[]).expect_err("a hole"), &[&url(records), "--skip-damaged"]);
     let said = restore(&setup, &["--skip-damaged"]).expect("restored");
     has(&said, &[&url(records), "the offsets 20 to 39"]);
     let restored = setup.start();
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     assert_eq!(values(&runtime, restored.address, "ledger"), ["kept"]);
     assert_eq!(values(&runtime, restored.address, TOPIC).len(), 105);
 }
@@ -98,7 +98,7 @@ fn nodes_of_other_histories_leave_a_store_alone() {
     let new = node("").set(key, url(&root));
     has(&new.fail().output, &["but this is cluster", "ottla storage restore --from"]);
     // The same cluster id, without the metadata.
-    fs::remove_dir_all(&new.data).expect("removed");
+    fs::remove_dir_all(&new.data).expect("the removal succeeds");
     fs::create_dir(&new.data).expect("a directory");
     fs::copy(lost.data.join("meta.properties"), new.data.join("meta.properties")).expect("copied");
     has(&new.fail().output, &["a different history", "ottla storage restore --from"]);
@@ -120,7 +120,7 @@ fn nodes_of_other_histories_leave_a_store_alone() {
     let restored = lost.start();
     settle(&store(&root), restored.address, |_| false);
     restored.kill();
-    fs::remove_dir_all(&lost.data).expect("removed");
+    fs::remove_dir_all(&lost.data).expect("the removal succeeds");
     fs::rename(&kept, &lost.data).expect("moved");
     has(&lost.fail().output, &["another cluster was restored", "keep this node down"]);
 }
@@ -140,8 +140,8 @@ fn running_cluster_is_restored_only_from_a_copy_of_its_bucket() {
     assert!(!trial.data.exists());
     restore(&trial, &["--dry-run"]).expect("a report");
     restore(&trial, &["--force"]).expect("restored, and never started");
-    fs::remove_dir_all(&trial.data).expect("removed");
-    fs::remove_file(folder(&trial)).expect("removed");
+    fs::remove_dir_all(&trial.data).expect("the removal succeeds");
+    fs::remove_file(folder(&trial)).expect("the removal succeeds");
 
     // The copy has a fresh heartbeat.
     running.kill();
@@ -154,7 +154,7 @@ fn running_cluster_is_restored_only_from_a_copy_of_its_bucket() {
     fs::rename(&aside, &identity).expect("moved");
     restore(&trial, &[]).expect("restored");
     let restored = trial.start();
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     for (address, value) in [(restored.address, "trial"), (running.address, "second")] {
         append(&mut Client::to(address), "orders", &[value]);
         assert_eq!(values(&runtime, address, "orders"), ["first", value]);

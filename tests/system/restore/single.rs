@@ -61,7 +61,7 @@ fn answers(setup: &Setup) -> Vec<String> {
 #[test]
 fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     let setup = secured();
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     let lost = setup.start();
     let address = lost.address;
     let mut client = Client::to(lost.address);
@@ -84,14 +84,14 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     commit(&setup, "readers", TOPIC, 17);
     commit(&setup, "readers", "plain", 3);
     let done = runtime.block_on(begin(address, "done", "ledger", "committed"));
-    runtime.block_on(done.commit_transaction()).expect("committed");
+    runtime.block_on(done.commit_transaction()).expect("the commit succeeds");
     until_true("its marker is written", || values(&runtime, address, "ledger") == ["committed"]);
     let open = runtime.block_on(async {
         let open = begin(address, "open", "ledger", "never committed").await;
         let offset = OffsetAndMetadata { offset: 99, ..OffsetAndMetadata::default() };
         let offsets = [(TopicPartition::new(TOPIC, 0), offset)];
         let group = GroupMetadata::new("readers");
-        open.send_offsets_to_transaction(&offsets, &group).await.expect("taken");
+        open.send_offsets_to_transaction(&offsets, &group).await.expect("the write is accepted");
         (open, begin(address, "diskless", "orders", "never committed").await)
     });
     append(&mut client, "ledger", &["behind it"]);
@@ -102,7 +102,7 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     let cluster =
         lost.output().split("node 1, cluster ").nth(1).expect("a greeting")[..22].to_owned();
     lost.kill();
-    fs::remove_dir_all(&setup.data).expect("removed");
+    fs::remove_dir_all(&setup.data).expect("the removal succeeds");
 
     let said = restore(&setup, &["--dry-run"]).expect("a report");
     has(&said, &["Would restore", &cluster, "as of 20", "plain", "1 SCRAM credentials, 1 ACLs"]);
@@ -132,7 +132,7 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
             .await
             .commit_transaction()
             .await
-            .expect("committed");
+            .expect("the commit succeeds");
     });
     append(&mut client, "orders", &["one more"]);
     write(&mut client, 205..305);
@@ -146,7 +146,7 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     client.create_topic("latest", 1, &[SNAPSHOTS]);
     append(&mut client, "latest", &["just in time"]);
     restored.stop();
-    fs::remove_dir_all(&setup.data).expect("removed");
+    fs::remove_dir_all(&setup.data).expect("the removal succeeds");
     restore(&setup, &[]).expect("restored again");
     let _again = setup.start();
     let mut client = Client::to(address);

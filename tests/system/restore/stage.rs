@@ -45,7 +45,7 @@ pub fn url(folder: &Path) -> String {
 }
 
 pub fn store(folder: &Path) -> Arc<dyn ObjectStore> {
-    StoreSettings::new(&url(folder), Environment::default()).open().expect("a folder")
+    StoreSettings::new(&url(folder), Environment::default()).open().expect("the store opens")
 }
 
 /// Runs `ottla storage restore` in a node's directory. Returns its output, as an error if it fails.
@@ -99,7 +99,9 @@ pub fn commit(setup: &Setup, group: &str, topic: &str, offset: i64) {
 #[track_caller]
 pub fn append(client: &mut Client, topic: &str, values: &[&str]) -> i64 {
     let values: Vec<&[u8]> = values.iter().map(|value| value.as_bytes()).collect();
-    until("a batch is written", || client.produce(topic, &values).expect("an answer").ok())
+    until("a batch is written", || {
+        client.produce(topic, &values).expect("the server responds").ok()
+    })
 }
 
 /// Returns the values that a `read_committed` consumer sees.
@@ -113,11 +115,11 @@ pub async fn begin(address: SocketAddr, id: &str, topic: &str, value: &str) -> P
     let own = [("transactional.id", id), ("transaction.timeout.ms", "900000")];
     let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let config = ProducerConfig::from_pairs(at(&address.to_string()).into_iter().chain(own));
-    let producer = Producer::new(config.expect("good properties")).expect("a producer");
+    let producer = Producer::new(config.expect("the config is valid")).expect("a producer");
     producer.init_transactions().await.expect("a producer id");
-    producer.begin_transaction().expect("begun");
+    producer.begin_transaction().expect("the transaction begins");
     let delivery = producer.send(ProducerRecord::new(topic, value.to_owned())).await;
-    delivery.expect("room").await.expect("written");
+    delivery.expect("the write is accepted").await.expect("the write succeeds");
     producer
 }
 
@@ -125,7 +127,7 @@ pub async fn begin(address: SocketAddr, id: &str, topic: &str, value: &str) -> P
 /// selects.
 #[track_caller]
 pub fn settle(store: &Arc<dyn ObjectStore>, address: SocketAddr, wanted: impl Fn(&str) -> bool) {
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     let mut client = Client::to(address);
     // A metadata image that contains this topic also contains all earlier changes.
     let mark = format!("mark-{}", crate::harness::client::now_ms());
@@ -139,7 +141,7 @@ pub fn settle(store: &Arc<dyn ObjectStore>, address: SocketAddr, wanted: impl Fn
     });
     until_true("the store has all records", || {
         let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
-        let cluster = client.call(&all, 12).expect("an answer");
+        let cluster = client.call(&all, 12).expect("the server responds");
         let logs = LogStore::new(Parts {
             store: Arc::clone(store),
             clock: Arc::new(SystemClock::default()),
@@ -190,7 +192,7 @@ pub fn copy(from: &Path, to: &Path) {
 #[track_caller]
 pub fn topic_id(address: SocketAddr, name: &str) -> String {
     let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
-    let topics = Client::to(address).call(&all, 12).expect("an answer").topics;
+    let topics = Client::to(address).call(&all, 12).expect("the server responds").topics;
     let topic = topics.iter().find(|topic| topic.name.as_deref() == Some(name));
     topic.expect("a known topic").topic_id.to_string()
 }

@@ -8,9 +8,9 @@ async fn run(settings: &str, sources: &[&str], query: &str) -> SqlNode {
     let sql = SqlNode::start().await;
     for name in sources {
         create(&sql, "STREAM", name, 4).await;
-        sql.produce(backlog(name, 4)).await.expect("written");
+        sql.produce(backlog(name, 4)).await.expect("the write succeeds");
     }
-    let id = sql.start_query(&format!("{settings} {query}")).await.expect("started");
+    let id = sql.start_query(&format!("{settings} {query}")).await.expect("startup succeeds");
     let topics: Vec<_> = sources.iter().map(|name| (*name).to_owned()).collect();
     sql.wait_until_idle(&id, &topics).await.expect("idle");
     sql
@@ -42,9 +42,9 @@ async fn join_of_two_streams_on_one_topic_finds_every_match() {
     let second = "CREATE STREAM r (k STRING KEY, v BIGINT) WITH (KAFKA_TOPIC='l', VALUE_FORMAT='DELIMITED');";
     let sql = SqlNode::start().await;
     create(&sql, "STREAM", "l", 1).await;
-    sql.execute(second).await.expect("created");
-    sql.produce(backlog("l", 1)).await.expect("written");
-    let id = sql.start_query(query).await.expect("started");
+    sql.execute(second).await.expect("creation succeeds");
+    sql.produce(backlog("l", 1)).await.expect("the write succeeds");
+    let id = sql.start_query(query).await.expect("startup succeeds");
     sql.wait_until_idle(&id, &["l".to_owned()]).await.expect("idle");
     assert_eq!(sql.consume("PAIRS").await.expect("the results").len() as i64, RECORDS);
 }

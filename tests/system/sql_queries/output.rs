@@ -7,13 +7,13 @@ async fn every_kind_of_select_reports_unreadable_records_and_failed_expressions(
     let sql = SqlNode::start().await;
     let stream = "CREATE STREAM s (k STRING KEY, id INT, total DOUBLE) \
                   WITH (KAFKA_TOPIC='s', VALUE_FORMAT='DELIMITED', PARTITIONS=1);";
-    sql.execute(stream).await.expect("created");
+    sql.execute(stream).await.expect("creation succeeds");
     let values = ["1,5.5", "2;7.5", "3,n/a", "4,1.5"];
     sql.produce(values.map(|value| record("s", 0, START_MS, value, value)).into())
         .await
-        .expect("written");
+        .expect("the write succeeds");
     let table = "CREATE TABLE t AS SELECT id, COUNT(*) AS n FROM s GROUP BY id;";
-    let id = sql.start_query(table).await.expect("started");
+    let id = sql.start_query(table).await.expect("startup succeeds");
     sql.wait_until_idle(&id, &["s".to_owned()]).await.expect("processed");
 
     for (query, logger, entries, warning) in [
@@ -62,13 +62,15 @@ async fn print_shows_keys_in_the_format_of_their_source_or_guesses_it() {
          WITH (KAFKA_TOPIC='sales', VALUE_FORMAT='JSON', PARTITIONS=1); \
          INSERT INTO sales (ROWTIME, id, item, price) VALUES ({START_MS}, 2, 'tea', 1.5);"
     );
-    sql.execute(&sales).await.expect("created");
+    sql.execute(&sales).await.expect("creation succeeds");
     for (name, clauses) in [
         ("TUMBLED", "item, COUNT(*) FROM sales WINDOW TUMBLING (SIZE 1 MINUTE) GROUP BY item"),
         ("SESSIONS", "item, COUNT(*) FROM sales WINDOW SESSION (1 MINUTE) GROUP BY item"),
         ("PRICES", "price, COUNT(*) FROM sales GROUP BY price"),
     ] {
-        sql.execute(&format!("CREATE TABLE {name} AS SELECT {clauses};")).await.expect("started");
+        sql.execute(&format!("CREATE TABLE {name} AS SELECT {clauses};"))
+            .await
+            .expect("startup succeeds");
     }
     let assert_prints = |topic: &str, format: &str, key: &str| {
         let (lines, _) = sql.prompt(&format!("PRINT {topic} FROM BEGINNING LIMIT 1;"));

@@ -7,11 +7,11 @@ async fn node_with(tables: &[&str]) -> SqlNode {
     let sql = SqlNode::start().await;
     let stream = "CREATE STREAM s (k STRING KEY, v INT) \
                   WITH (KAFKA_TOPIC='s', VALUE_FORMAT='DELIMITED', PARTITIONS=4);";
-    sql.execute(stream).await.expect("created");
+    sql.execute(stream).await.expect("creation succeeds");
     let numbered = |n: i32| record("s", n % 4, START_MS, format!("k{n}"), n.to_string());
-    sql.produce((0..12).map(numbered).collect()).await.expect("written");
+    sql.produce((0..12).map(numbered).collect()).await.expect("the write succeeds");
     for table in tables {
-        let id = sql.start_query(table).await.expect("started");
+        let id = sql.start_query(table).await.expect("startup succeeds");
         sql.wait_until_idle(&id, &["s".to_owned()]).await.expect("processed");
     }
     sql

@@ -16,7 +16,7 @@ pub async fn create(sql: &SqlNode, kind: &str, name: &str, partitions: i32) {
         "CREATE {kind} {name} (k STRING {key}, v BIGINT) \
          WITH (KAFKA_TOPIC='{name}', VALUE_FORMAT='DELIMITED', PARTITIONS={partitions});"
     );
-    sql.execute(&statement).await.expect("created");
+    sql.execute(&statement).await.expect("creation succeeds");
 }
 
 /// One record per second, with twelve keys.
@@ -33,7 +33,7 @@ async fn join_backlogs(left_partitions: i32, right_partitions: i32, column: &str
     let sql = SqlNode::start().await;
     for (name, partitions) in [("l", left_partitions), ("r", right_partitions)] {
         create(&sql, "STREAM", name, partitions).await;
-        sql.produce(backlog(name, partitions)).await.expect("written");
+        sql.produce(backlog(name, partitions)).await.expect("the write succeeds");
     }
     let query = format!(
         "SELECT l.v, r.v FROM l JOIN r WITHIN 1 SECOND GRACE PERIOD 0 SECONDS \
@@ -63,13 +63,13 @@ async fn join_of_streams_with_different_partition_counts_finds_every_match_in_a_
 async fn windows_count_every_record_of_a_backlog_in_several_partitions() {
     let sql = SqlNode::start().await;
     create(&sql, "STREAM", "s", 4).await;
-    sql.produce(backlog("s", 4)).await.expect("written");
+    sql.produce(backlog("s", 4)).await.expect("the write succeeds");
     for group in ["k", "v % 5"] {
         let query = format!(
             "SELECT {group}, WINDOWSTART, COUNT(*) FROM s \
              WINDOW TUMBLING (SIZE 1 MINUTE, GRACE PERIOD 0 SECONDS) GROUP BY {group} EMIT CHANGES;"
         );
-        let mut result = sql.select(&query).await.expect("started");
+        let mut result = sql.select(&query).await.expect("startup succeeds");
         let mut counts = BTreeMap::new();
         let mut total = 0;
         while total < RECORDS {
@@ -87,9 +87,11 @@ async fn partition_that_lags_in_event_time_keeps_its_windows_open() {
     create(&sql, "STREAM", "s", 2).await;
     let query = "SELECT k, COUNT(*) FROM s WINDOW TUMBLING (SIZE 1 MINUTE, GRACE PERIOD 0 SECONDS) \
                  GROUP BY k EMIT CHANGES;";
-    let mut result = sql.select(query).await.expect("started");
+    let mut result = sql.select(query).await.expect("startup succeeds");
     for (partition, key, timestamp) in [(0, "ahead", START_MS + 3_600_000), (1, "late", START_MS)] {
-        sql.produce(vec![record("s", partition, timestamp, key, "1")]).await.expect("written");
+        sql.produce(vec![record("s", partition, timestamp, key, "1")])
+            .await
+            .expect("the write succeeds");
         let change = result.next().await.expect("the record is counted").expect("a row");
         assert_eq!(change.columns, [json!(key), json!(1)]);
     }
@@ -102,7 +104,9 @@ async fn stream_record_meets_the_table_as_of_its_time_unless_it_is_read_from_the
     create(&sql, "STREAM", "orders", 1).await;
     let order = || record("orders", 0, START_MS + 10_500, "tea", "1");
     let price = |n: i64| record("prices", 0, START_MS + n * 1000, "tea", n.to_string());
-    sql.produce((0..RECORDS).map(price).chain([order()]).collect()).await.expect("written");
+    sql.produce((0..RECORDS).map(price).chain([order()]).collect())
+        .await
+        .expect("the write succeeds");
     let query = "SELECT p.v FROM orders o JOIN prices p ON o.k = p.k EMIT CHANGES LIMIT 1;";
     assert_eq!(sql.rows(query).await, Ok(vec![vec![json!(10)]]));
 
@@ -110,9 +114,9 @@ async fn stream_record_meets_the_table_as_of_its_time_unless_it_is_read_from_the
     let sql = SqlNode::start_with("").await;
     create(&sql, "TABLE", "prices", 1).await;
     create(&sql, "STREAM", "orders", 1).await;
-    sql.produce((0..RECORDS).map(price).collect()).await.expect("written");
-    let mut result = sql.select(query).await.expect("started");
-    sql.produce(vec![order()]).await.expect("written");
+    sql.produce((0..RECORDS).map(price).collect()).await.expect("the write succeeds");
+    let mut result = sql.select(query).await.expect("startup succeeds");
+    sql.produce(vec![order()]).await.expect("the write succeeds");
     let change = result.next().await.expect("a match").expect("a row");
     assert_eq!(change.columns, [json!(RECORDS - 1)]);
 }
@@ -123,10 +127,12 @@ async fn repartitioned_table_is_loaded_before_the_stream_if_the_setting_says_so(
     create(&sql, "STREAM", "orders", 1).await;
     let table = "CREATE TABLE prices (k STRING PRIMARY KEY, v BIGINT) WITH (KAFKA_TOPIC='prices', \
                  KEY_FORMAT='JSON', VALUE_FORMAT='DELIMITED', PARTITIONS=1);";
-    sql.execute(table).await.expect("created");
+    sql.execute(table).await.expect("creation succeeds");
     let order = record("orders", 0, START_MS + 10_500, "tea", "1");
     let price = |n: i64| record("prices", 0, START_MS + n * 1000, "\"tea\"", n.to_string());
-    sql.produce((0..RECORDS).map(price).chain([order]).collect()).await.expect("written");
+    sql.produce((0..RECORDS).map(price).chain([order]).collect())
+        .await
+        .expect("the write succeeds");
     let query = "SELECT p.v FROM orders o JOIN prices p ON o.k = p.k EMIT CHANGES LIMIT 1;";
     assert_eq!(sql.rows(query).await, Ok(vec![vec![json!(10)]]));
     let table_first = format!("SET 'ksql.join.table.first' = 'true'; {query}");
@@ -138,10 +144,10 @@ async fn partition_that_is_added_while_the_query_runs_is_read() {
     let sql = SqlNode::start().await;
     create(&sql, "STREAM", "s", 1).await;
     let query = "SET 'metadata.max.age.ms' = '100'; SELECT k FROM s EMIT CHANGES;";
-    let mut result = sql.select(query).await.expect("started");
+    let mut result = sql.select(query).await.expect("startup succeeds");
     let addition = NewPartitions { topic: "s".to_owned(), total: 2, assignments: None };
     sql.admin.create_partitions(&[addition], false).await.expect("added");
-    sql.produce(vec![record("s", 1, START_MS, "new", "1")]).await.expect("written");
+    sql.produce(vec![record("s", 1, START_MS, "new", "1")]).await.expect("the write succeeds");
     let change = result.next().await.expect("the record is read").expect("a row");
     assert_eq!(change.columns, [json!("new")]);
 }
@@ -154,7 +160,7 @@ async fn foreign_key_join_of_windowed_tables_is_rejected() {
             "CREATE TABLE {name} (k STRING PRIMARY KEY, f STRING) WITH (KAFKA_TOPIC='{name}', \
              VALUE_FORMAT='JSON', PARTITIONS=1, WINDOW_TYPE='TUMBLING', WINDOW_SIZE='1 SECOND');"
         );
-        sql.execute(&statement).await.expect("created");
+        sql.execute(&statement).await.expect("creation succeeds");
     }
     let started = sql.select("SELECT * FROM l JOIN r ON l.f = r.k EMIT CHANGES;").await;
     let error = started.map(drop).expect_err("rejected");

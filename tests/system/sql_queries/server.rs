@@ -99,7 +99,7 @@ pub async fn until<T, F: Future<Output = Outcome<Option<T>>>>(
             return Ok(result);
         }
     }
-    Err(format!("not seen in {WAIT_TIMEOUT:?}: {what}"))
+    Err(format!("timed out after {WAIT_TIMEOUT:?} waiting for: {what}"))
 }
 
 impl SqlNode {
@@ -118,7 +118,7 @@ impl SqlNode {
             &file,
             format!("{SETTINGS}{setting}\nksql.schema.registry.url=http://{registry}\n"),
         )
-        .expect("a writable folder");
+        .expect("the directory is writable");
         let setup = setup
             .set("group.initial.rebalance.delay.ms", 0)
             .set("log.retention.ms", -1)
@@ -127,7 +127,8 @@ impl SqlNode {
             .set("ottla.sql.config", file.display());
         let node = setup.start();
         let address = node.address.to_string();
-        let admin = Admin::new(Cluster::new(ClientConfig::new(&address)).expect("an address"));
+        let admin =
+            Admin::new(Cluster::new(ClientConfig::new(&address)).expect("the config is valid"));
         let producer = Producer::new(ProducerConfig::new(&address)).expect("valid settings");
         let sql = SqlNode { node, admin, producer, http: HttpClient::new(None), setup };
         let any_change = json!({ "compatibility": "NONE" });

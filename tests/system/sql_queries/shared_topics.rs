@@ -14,19 +14,22 @@ async fn each_source_has_its_own_columns() {
         "CREATE STREAM orders (order_id INT, item STRING) WITH ({TOPIC}); \
          CREATE STREAM payments (k STRING KEY, amount DOUBLE, paid_order INT) WITH ({TOPIC});"
     );
-    sql.execute(&statements).await.expect("created");
+    sql.execute(&statements).await.expect("creation succeeds");
     let order = json!({ "order_id": 7, "item": "pen" });
     let payment = json!({ "paid_order": 7, "amount": 2.5 });
     let records = vec![
         record("events", 0, START_MS, "a".to_owned(), order.to_string()),
         record("events", 1, START_MS + 1, "b".to_owned(), payment.to_string()),
     ];
-    sql.produce(records).await.expect("written");
+    sql.produce(records).await.expect("the write succeeds");
 
     let query = format!(
         "SELECT order_id, item, k, amount FROM orders JOIN payments {WITHIN} ON order_id = paid_order"
     );
-    let id = sql.start_query(&format!("CREATE STREAM paid AS {query};")).await.expect("started");
+    let id = sql
+        .start_query(&format!("CREATE STREAM paid AS {query};"))
+        .await
+        .expect("startup succeeds");
     sql.wait_until_idle(&id, &["events".to_owned()]).await.expect("idle");
     let expected = Ok(vec![vec![json!(7), json!("pen"), json!("b"), json!(2.5)]]);
     assert_eq!(sql.rows("SELECT * FROM paid;").await, expected);
@@ -41,7 +44,7 @@ async fn different_keys_or_timestamps_are_rejected() {
          CREATE STREAM numbered (k INT KEY, v BIGINT) WITH ({TOPIC}); \
          CREATE STREAM timed (k STRING KEY, v BIGINT) WITH ({TOPIC}, TIMESTAMP='v');"
     );
-    sql.execute(&statements).await.expect("created");
+    sql.execute(&statements).await.expect("creation succeeds");
     for (other, difference) in [("numbered", "keys"), ("timed", "TIMESTAMP columns")] {
         let query = format!(
             "CREATE STREAM pairs AS SELECT * FROM plain p JOIN {other} o {WITHIN} ON p.v = o.v;"

@@ -11,7 +11,7 @@ use crate::harness::wait::{until, until_true};
 #[test]
 fn segments_stay_on_disk_while_the_bucket_is_unavailable() {
     let Some(mut bucket) = Bucket::start() else { return };
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let store = bucket.store("");
     let objects =
         || until("a listing", || runtime.block_on(list_all(store.as_ref(), "east/archive-")).ok());

@@ -13,10 +13,10 @@ use crate::harness::wait::until_true;
 
 /// Starts a cluster with a topic that has `replicas` replicas and 200 records, most of them remote.
 fn filled(replicas: i16, settings: &str) -> (Cluster, TempDir) {
-    let store = TempDir::new().expect("a temporary directory");
+    let store = TempDir::new().expect("temp dir is created");
     let url = format!("ottla.remote.storage.url=file://{}\n", store.path().display());
     let cluster = Cluster::start(3, Voters::InLog, &format!("{QUICK}{url}{settings}"));
-    cluster.client(1).create_replicated(TOPIC, (1, replicas), &TIERED);
+    cluster.client(1).create_replicated(TOPIC, 1, replicas, &TIERED);
     let mut client = cluster.client(cluster.leader(TOPIC, 0));
     write(&mut client, 0..200);
     offloaded(&mut client, 200);
@@ -50,7 +50,7 @@ fn new_leaders_and_emptied_followers_go_on_from_the_store() {
     cluster.in_sync(TOPIC, 0, 3);
     cluster.in_sync("__remote_log_metadata", 0, 3);
     let emptied = take_over(&mut cluster, 300);
-    fs::remove_dir_all(log_folder(cluster.data(emptied))).expect("removed");
+    fs::remove_dir_all(log_folder(cluster.data(emptied))).expect("the removal succeeds");
     cluster.restart(emptied);
     cluster.in_sync(TOPIC, 0, 3);
     assert!(segments(&log_folder(cluster.data(emptied)))[0] >= 340);
@@ -75,7 +75,8 @@ fn reassignment_copies_only_what_is_not_remote() {
     let next = former % 3 + 1;
     let plan = cluster.setup(1).folder().join("plan.json");
     let moved = format!(r#"{{"topic":"{TOPIC}","partition":0,"replicas":[{next}]}}"#);
-    fs::write(&plan, format!(r#"{{"version":1,"partitions":[{moved}]}}"#)).expect("written");
+    fs::write(&plan, format!(r#"{{"version":1,"partitions":[{moved}]}}"#))
+        .expect("the write succeeds");
     let plan = plan.display().to_string();
     cluster.tool("reassign-partitions", &["--reassignment-json-file", &plan, "--execute"]);
     until_true("the partition moves", || cluster.leader(TOPIC, 0) == next);
@@ -84,5 +85,5 @@ fn reassignment_copies_only_what_is_not_remote() {
     write(&mut client, 200..300);
     offloaded(&mut client, 300);
     read(&mut client, 0..300);
-    assert!(files(store.path()).is_superset(&objects), "the replica that went took objects along");
+    assert!(files(store.path()).is_superset(&objects), "the removed replica deleted objects");
 }

@@ -84,8 +84,8 @@ fn filled(bucket: &Bucket) -> Cluster {
         ("local.retention.bytes", "2097152"),
         ("min.insync.replicas", "2"),
     ];
-    cluster.client(1).create_replicated(TOPIC, (1, 3), &values);
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    cluster.client(1).create_replicated(TOPIC, 1, 3, &values);
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     for step in 0..STEPS {
         let offsets = step * RECORDS_PER_STEP..(step + 1) * RECORDS_PER_STEP;
         let batch = offsets.map(|offset| ProducerRecord::new(TOPIC, value(offset))).collect();
@@ -133,17 +133,24 @@ impl Writer {
         let next = Arc::clone(&end);
         let stops = Arc::clone(&is_over);
         let writing = async move {
-            let producer = Producer::new(ProducerConfig::new(&servers)).expect("valid");
+            let producer =
+                Producer::new(ProducerConfig::new(&servers)).expect("the config is valid");
             let mut pace = tokio::time::interval(PACE);
             while !stops.load(SeqCst) {
                 let record = ProducerRecord::new(TOPIC, value(next.load(SeqCst)));
-                producer.send(record).await.expect("taken").await.expect("written");
+                producer
+                    .send(record)
+                    .await
+                    .expect("the record is queued")
+                    .await
+                    .expect("the write succeeds");
                 next.fetch_add(1, SeqCst);
                 pace.tick().await;
             }
         };
-        let thread =
-            thread::spawn(|| tokio::runtime::Runtime::new().expect("a runtime").block_on(writing));
+        let thread = thread::spawn(|| {
+            tokio::runtime::Runtime::new().expect("the runtime starts").block_on(writing)
+        });
         Self { end, is_over, thread }
     }
 
@@ -217,9 +224,9 @@ impl Reader {
     fn start(name: &'static str, mut command: Command, folder: &Path) -> Self {
         let errors = folder.join(name);
         command.stdin(Stdio::null()).stdout(Stdio::piped());
-        command.stderr(File::create(&errors).expect("a writable folder"));
+        command.stderr(File::create(&errors).expect("the directory is writable"));
         let mut process = command.spawn().unwrap_or_else(|error| panic!("{name}: {error}"));
-        let lines = BufReader::new(process.stdout.take().expect("piped")).lines();
+        let lines = BufReader::new(process.stdout.take().expect("stdio is piped")).lines();
         let allowed = Arc::new(AtomicI64::new(0));
         let read = Arc::new(AtomicI64::new(0));
         let limit = Arc::clone(&allowed);

@@ -19,14 +19,15 @@ fn with(settings: &Settings, key: &str, value: &str) -> Settings {
 
 async fn transactional(settings: &Settings, id: &str) -> Producer {
     let config = ProducerConfig::from_pairs(with(settings, "transactional.id", id));
-    let producer = Producer::new(config.expect("good properties")).expect("a producer");
+    let producer = Producer::new(config.expect("the config is valid")).expect("a producer");
     producer.init_transactions().await.expect("a producer id");
     producer
 }
 
 async fn send(producer: &Producer, value: String) {
-    let delivery = producer.send(ProducerRecord::new(TOPIC, value)).await.expect("room");
-    delivery.await.expect("written");
+    let delivery =
+        producer.send(ProducerRecord::new(TOPIC, value)).await.expect("the record is queued");
+    delivery.await.expect("the write succeeds");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,23 +40,23 @@ async fn aborted_transactions_stay_hidden_in_remote_segments() {
     let long = transactional(&settings, "long").await;
     let short = transactional(&settings, "short").await;
     // This transaction's marker is several segments after its first record.
-    long.begin_transaction().expect("begun");
+    long.begin_transaction().expect("the transaction begins");
     let mut committed = Vec::new();
     for round in 0..12 {
         send(&long, "aborted".to_owned()).await;
-        short.begin_transaction().expect("begun");
+        short.begin_transaction().expect("the transaction begins");
         let values = (round * 10..round * 10 + 10).map(value);
         for value in values.clone() {
             send(&short, value).await;
         }
         if round % 3 == 0 {
-            short.abort_transaction().await.expect("aborted");
+            short.abort_transaction().await.expect("the abort succeeds");
         } else {
-            short.commit_transaction().await.expect("committed");
+            short.commit_transaction().await.expect("the commit succeeds");
             committed.extend(values);
         }
     }
-    long.abort_transaction().await.expect("aborted");
+    long.abort_transaction().await.expect("the abort succeeds");
     until_true("all 132 records and 13 markers are written", || client.end_offset(TOPIC) >= 145);
     offloaded(&mut client, 145);
     // Small fetches start in the middle of the data from one remote read.
@@ -83,21 +84,21 @@ async fn share_group_that_begins_by_time_gets_every_remote_record_once() {
     let reset = "share.auto.offset.reset=by_duration:PT1H";
     Tools::at(&setup, node.address.port(), "")
         .run("configs", &["--group", GROUP, "--alter", "--add-config", reset])
-        .expect("altered");
+        .expect("the change succeeds");
     let settings = with(&at(&node.address.to_string()), "group.id", GROUP);
-    let config = ShareConsumerConfig::from_pairs(settings).expect("good properties");
-    let mut member = ShareConsumer::new(config).expect("a consumer");
+    let config = ShareConsumerConfig::from_pairs(settings).expect("the config is valid");
+    let mut member = ShareConsumer::new(config).expect("the config is valid");
     member.subscribe([TOPIC]).await.expect("subscribed");
     let mut next = 0;
     let begun = Instant::now();
     while next < 200 {
         assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "no record at {next}: {}", node.output());
-        for record in &member.poll(Duration::from_millis(100)).await.expect("records") {
+        for record in &member.poll(Duration::from_millis(100)).await.expect("the poll succeeds") {
             assert_eq!((record.offset, text(record.value.as_ref())), (next, value(next)));
             next += 1;
         }
     }
-    member.close(WAIT_TIMEOUT).await.expect("closed");
+    member.close(WAIT_TIMEOUT).await.expect("close succeeds");
 }
 
 #[test]

@@ -115,15 +115,15 @@ fn retention_and_deleted_records_take_remote_segments() {
     let mut client = Client::to(node.address);
     assert_eq!(offset_at(&mut client, EARLIEST), 50);
     assert_eq!(
-        client.fetch(TOPIC, 49).expect("an answer"),
+        client.fetch(TOPIC, 49).expect("the server responds"),
         Err(ErrorCode::OffsetOutOfRange.code())
     );
     read(&mut client, 50..RECORDS);
-    alter(&setup, "retention.bytes=100000").expect("altered");
+    alter(&setup, "retention.bytes=100000").expect("the change succeeds");
     until_true("five segments are left", || segments(&store).first() == Some(&100));
     assert_eq!(offset_at(&mut client, EARLIEST), 100);
     read(&mut client, 100..RECORDS);
-    alter(&setup, "retention.ms=1").expect("altered");
+    alter(&setup, "retention.ms=1").expect("the change succeeds");
     until_true("all records expire", || offset_at(&mut client, EARLIEST) == RECORDS);
     emptied(&store);
 }
@@ -134,20 +134,21 @@ fn topic_becomes_read_only_then_local_then_tiered_again() {
     until_true("all closed segments are remote", || offset_at(&mut client, LATEST_TIERED) == 179);
     let refused = alter(&setup, "remote.storage.enable=false").expect_err("refused");
     assert!(refused.contains("without deleting remote data"), "{refused}");
-    alter(&setup, "remote.log.copy.disable=true,local.retention.bytes=-2").expect("altered");
+    alter(&setup, "remote.log.copy.disable=true,local.retention.bytes=-2")
+        .expect("the change succeeds");
     write(&mut client, RECORDS..300);
     read(&mut client, 0..300);
     assert_eq!(offset_at(&mut client, LATEST_TIERED), 179);
     let local = offset_at(&mut client, EARLIEST_LOCAL);
     alter(&setup, "remote.storage.enable=false,remote.log.delete.on.disable=true")
-        .expect("altered");
+        .expect("the change succeeds");
     emptied(&store);
     assert_eq!(offset_at(&mut client, EARLIEST), local);
     alter(
         &setup,
         "remote.storage.enable=true,remote.log.copy.disable=false,local.retention.bytes=30000",
     )
-    .expect("altered");
+    .expect("the change succeeds");
     offloaded(&mut client, 300);
     read(&mut client, local..300);
 }
@@ -160,12 +161,12 @@ fn objects_of_a_deleted_topic_go_after_a_kill_and_spare_its_namesake() {
     // Object storage is unavailable during the deletion.
     let away = store.with_extension("away");
     fs::rename(&store, &away).expect("moved");
-    fs::write(&store, "").expect("a file in place of the folder");
+    fs::write(&store, "").expect("a file replaces the directory");
     setup.change("remote.log.manager.task.interval.ms", 3_600_000);
     let node = setup.start();
     tool(&setup, "topics", &["--delete"]).expect("deleted");
     node.kill();
-    fs::remove_file(&store).expect("removed");
+    fs::remove_file(&store).expect("the removal succeeds");
     fs::rename(&away, &store).expect("moved back");
     setup.change("remote.log.manager.task.interval.ms", 100);
     let node = setup.start();
@@ -191,7 +192,7 @@ fn node_does_not_start_without_its_store() {
 
 #[test]
 fn keys_of_aivens_plug_in_name_the_store() {
-    let root = tempfile::tempdir().expect("a temporary directory");
+    let root = tempfile::tempdir().expect("temp dir is created");
     let setup = node_with(&format!(
         "remote.log.storage.manager.class.name=io.aiven.kafka.tieredstorage.RemoteStorageManager\n\
          rsm.config.storage.backend.class=io.aiven.kafka.tieredstorage.storage.filesystem.FileSystemStorage\n\

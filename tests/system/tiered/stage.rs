@@ -63,8 +63,9 @@ pub fn write(client: &mut Client, offsets: Range<i64>) {
     for first in offsets.clone().step_by(RECORDS_PER_BATCH) {
         let values: Vec<String> = (first..offsets.end).take(RECORDS_PER_BATCH).map(value).collect();
         let values: Vec<&[u8]> = values.iter().map(String::as_bytes).collect();
-        let written =
-            until("a batch is written", || client.produce(TOPIC, &values).expect("an answer").ok());
+        let written = until("a batch is written", || {
+            client.produce(TOPIC, &values).expect("the server responds").ok()
+        });
         assert_eq!(written, first);
     }
 }
@@ -75,7 +76,7 @@ pub fn read(client: &mut Client, offsets: Range<i64>) {
     let mut next = offsets.start;
     while next < offsets.end {
         let values = until(&format!("the record at {next}"), || {
-            let fetched = client.fetch(TOPIC, next).expect("an answer");
+            let fetched = client.fetch(TOPIC, next).expect("the server responds");
             assert_ne!(fetched, Err(ErrorCode::OffsetOutOfRange.code()), "at {next}");
             fetched.ok().filter(|values| !values.is_empty())
         });
@@ -94,7 +95,7 @@ pub fn offset_at(client: &mut Client, timestamp: i64) -> i64 {
         vec![ListOffsetsTopic { name: TOPIC.to_owned(), partitions, ..Default::default() }];
     let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
     until(&format!("the offset of time {timestamp}"), || {
-        let response = client.call(&request, 9).expect("an answer");
+        let response = client.call(&request, 9).expect("the server responds");
         let partition = &response.topics[0].partitions[0];
         (partition.error_code == 0).then_some(partition.offset)
     })

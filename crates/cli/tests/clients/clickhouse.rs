@@ -50,18 +50,21 @@ impl ClickHouse {
             <users><default><password>xyzzy</password><networks><ip>127.0.0.1</ip></networks>
             <profile>default</profile><quota>default</quota></default></users></yandex>"
         );
-        std::fs::write(server.folder().join("config.xml"), config).expect("written");
+        std::fs::write(server.folder().join("config.xml"), config).expect("the write succeeds");
         server.start(&program, &["--config-file=config.xml".to_owned()]);
         Some(ClickHouse { server, secure })
     }
 
     /// Runs a statement and returns the words of the response.
     fn ask(&self, statement: &str) -> String {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.server.port)).expect("it listens");
+        let mut stream =
+            TcpStream::connect(("127.0.0.1", self.server.port)).expect("the server is listening");
         let head = format!("POST /?password=xyzzy HTTP/1.0\r\nContent-Length: {}", statement.len());
-        stream.write_all(format!("{head}\r\n\r\n{statement}").as_bytes()).expect("sent");
+        stream
+            .write_all(format!("{head}\r\n\r\n{statement}").as_bytes())
+            .expect("the send succeeds");
         let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("answered");
+        stream.read_to_string(&mut answer).expect("the server responds");
         let (_, body) = answer.split_once("\r\n\r\n").expect("HTTP");
         body.split_whitespace().collect::<Vec<_>>().join(" ")
     }

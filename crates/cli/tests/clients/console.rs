@@ -19,7 +19,7 @@ fn console_tools_output_equals_apaches() {
         if let Some(name) = line.strip_prefix("== ") {
             topic = name;
             stdin.clear();
-            writeln!(found, "{line}").expect("memory");
+            writeln!(found, "{line}").expect("writing to a String succeeds");
         } else if let Some(text) = line.strip_prefix("stdin: ") {
             stdin = unescape(text);
         } else {
@@ -31,7 +31,7 @@ fn console_tools_output_equals_apaches() {
                 words.splice(..0, ["--bootstrap-server", &node.address, "--topic", topic]);
             }
             let tool = if tool == "produce" { "console-producer" } else { "console-consumer" };
-            writeln!(found, "{}", line.trim()).expect("memory");
+            writeln!(found, "{}", line.trim()).expect("writing to a String succeeds");
             found.push_str(&run(tool, &words, &stdin));
         }
     }
@@ -52,8 +52,8 @@ fn the_producer_warns_about_a_byte_order_mark() {
         command.args(["console-producer", "--bootstrap-server", &node.address, "--topic", "t"]);
         command.env("OTTLA_TOOLS", mode).stdin(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("the binary starts");
-        child.stdin.take().expect("piped").write_all(input).expect("written");
-        let output = child.wait_with_output().expect("it exits");
+        child.stdin.take().expect("stdio is piped").write_all(input).expect("the write succeeds");
+        let output = child.wait_with_output().expect("the process exits");
         assert!(output.status.success(), "{output:?}");
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
@@ -69,8 +69,8 @@ fn run(tool: &str, words: &[&str], stdin: &[u8]) -> String {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the binary starts");
     // A tool that rejects its options does not read its input.
-    let _ = child.stdin.take().expect("piped").write_all(stdin);
-    let done = child.wait_with_output().expect("it ends");
+    let _ = child.stdin.take().expect("stdio is piped").write_all(stdin);
+    let done = child.wait_with_output().expect("the process exits");
     let mut shown = format!("code {}\n", done.status.code().expect("not killed"));
     shown.push_str(&plain("out", &String::from_utf8_lossy(&done.stdout)));
     shown.push_str(&plain("err", &String::from_utf8_lossy(&done.stderr)));
@@ -85,7 +85,7 @@ fn plain(name: &str, text: &str) -> String {
         let bare = without_times(bare);
         let bare = if name == "err" { log_text(&bare) } else { Some(bare) };
         if let Some(bare) = bare {
-            writeln!(shown, "{name}{mark}{bare}").expect("memory");
+            writeln!(shown, "{name}{mark}{bare}").expect("writing to a String succeeds");
         }
     }
     shown

@@ -14,11 +14,11 @@ pub const POLL: Duration = Duration::from_secs(30);
 pub async fn read(consumer: &mut Consumer, count: usize) -> Vec<(i32, u32)> {
     let mut found = Vec::new();
     while found.len() < count {
-        let records = consumer.poll(POLL).await.expect("readable");
+        let records = consumer.poll(POLL).await.expect("the poll succeeds");
         assert!(!records.is_empty(), "only {} of {count} records came", found.len());
         found.extend(records.iter().map(|record| {
             let value = record.value.as_deref().expect("written with a value");
-            let value = std::str::from_utf8(value).expect("text").parse().expect("a number");
+            let value = std::str::from_utf8(value).expect("valid text").parse().expect("a number");
             (record.partition, value)
         }));
     }
@@ -41,19 +41,19 @@ async fn lag_is_known_when_a_partition_comes_back() {
         offset_reset: OffsetReset::Earliest,
         ..ConsumerConfig::new(&node.address, None)
     };
-    let mut consumer = Consumer::new(config).expect("valid");
-    consumer.assign(&key).await.expect("possible");
+    let mut consumer = Consumer::new(config).expect("the config is valid");
+    consumer.assign(&key).await.expect("assign succeeds");
     read(&mut consumer, 5).await;
     for _ in 0..3 {
         // The session has fetched from the end by now.
-        consumer.poll(Duration::from_secs(1)).await.expect("nothing new");
-        consumer.assign(&[]).await.expect("possible");
-        consumer.assign(&key).await.expect("possible");
+        consumer.poll(Duration::from_secs(1)).await.expect("the poll succeeds");
+        consumer.assign(&[]).await.expect("assign succeeds");
+        consumer.assign(&key).await.expect("assign succeeds");
         consumer.seek(&key[0], 5).expect("assigned");
         let begun = std::time::Instant::now();
         while consumer.lag(&key[0]) != Some(0) {
             assert!(begun.elapsed() < POLL, "the lag is {:?}", consumer.lag(&key[0]));
-            consumer.poll(Duration::from_millis(100)).await.expect("nothing new");
+            consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds");
         }
     }
 }
@@ -70,14 +70,14 @@ async fn assigned_partitions_are_read_from_any_position() {
         poll_records_max: 3,
         ..ConsumerConfig::new(&node.address, None)
     };
-    let mut consumer = Consumer::new(config).expect("valid");
+    let mut consumer = Consumer::new(config).expect("the config is valid");
     assert!(consumer.poll(POLL).await.is_err(), "nothing is assigned");
-    consumer.assign(&keys).await.expect("possible");
+    consumer.assign(&keys).await.expect("assign succeeds");
 
     let mut first = values(&read(&mut consumer, 15).await);
     first.sort_unstable();
     assert_eq!(first, (0..10).chain(100..105).collect::<Vec<u32>>());
-    assert_eq!(consumer.position(&keys[0]).await.expect("known"), 10);
+    assert_eq!(consumer.position(&keys[0]).await.expect("the lookup succeeds"), 10);
     assert_eq!(consumer.lag(&keys[1]), Some(0));
 
     consumer.pause(&keys[1..]).expect("assigned");
@@ -89,21 +89,21 @@ async fn assigned_partitions_are_read_from_any_position() {
     assert_eq!(values(&read(&mut consumer, 5).await), (100..105).collect::<Vec<u32>>());
 
     consumer.seek_to_end(&keys).expect("assigned");
-    assert_eq!(consumer.position(&keys[0]).await.expect("known"), 10);
+    assert_eq!(consumer.position(&keys[0]).await.expect("the lookup succeeds"), 10);
     node.write("t", 0, 10..11).await;
     assert_eq!(read(&mut consumer, 1).await, [(0, 10)]);
 
     let times = [(keys[0].clone(), 3_500), (keys[1].clone(), 999_000)];
-    let found = consumer.offsets_for_times(&times).await.expect("answered");
-    assert_eq!(found[0].1.expect("there is one").offset, 3);
+    let found = consumer.offsets_for_times(&times).await.expect("the server responds");
+    assert_eq!(found[0].1.expect("the entry exists").offset, 3);
     assert_eq!(found[1].1, None);
-    let edges = consumer.beginning_offsets(&keys).await.expect("answered");
+    let edges = consumer.beginning_offsets(&keys).await.expect("the server responds");
     assert_eq!(edges, [(keys[0].clone(), 0), (keys[1].clone(), 0)]);
-    let edges = consumer.end_offsets(&keys).await.expect("answered");
+    let edges = consumer.end_offsets(&keys).await.expect("the server responds");
     assert_eq!(edges, [(keys[0].clone(), 11), (keys[1].clone(), 5)]);
-    assert_eq!(consumer.partitions_of("t").await.expect("answered"), keys);
+    assert_eq!(consumer.partitions_of("t").await.expect("the server responds"), keys);
     assert!(consumer.commit().await.is_err(), "there is no group to commit for");
-    consumer.close(POLL).await.expect("closed");
+    consumer.close(POLL).await.expect("close succeeds");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -119,17 +119,17 @@ async fn out_of_range_positions_are_reset_or_refused() {
         (OffsetReset::None, None),
     ] {
         let config = ConsumerConfig { offset_reset, ..ConsumerConfig::new(&node.address, None) };
-        let mut consumer = Consumer::new(config).expect("valid");
-        consumer.assign(std::slice::from_ref(&key)).await.expect("possible");
+        let mut consumer = Consumer::new(config).expect("the config is valid");
+        consumer.assign(std::slice::from_ref(&key)).await.expect("assign succeeds");
         consumer.seek(&key, 99).expect("assigned");
         let outcome = match expected {
             // The position does not change until the broker responds.
             Some(3) => {
-                consumer.poll(Duration::from_millis(1)).await.expect("nothing yet");
-                while consumer.position(&key).await.expect("known") == 99 {
-                    consumer.poll(Duration::from_millis(50)).await.expect("nothing");
+                consumer.poll(Duration::from_millis(1)).await.expect("the poll succeeds");
+                while consumer.position(&key).await.expect("the lookup succeeds") == 99 {
+                    consumer.poll(Duration::from_millis(50)).await.expect("the poll succeeds");
                 }
-                Ok(consumer.position(&key).await.expect("known"))
+                Ok(consumer.position(&key).await.expect("the lookup succeeds"))
             }
             _ => consumer.poll(POLL).await.map(|records| records[0].offset),
         };
@@ -148,23 +148,25 @@ async fn offsets_are_committed_by_hand_without_membership() {
         auto_commit: None,
         ..ConsumerConfig::new(&node.address, Some("by-hand"))
     };
-    let mut consumer = Consumer::new(config.clone()).expect("valid");
-    consumer.assign(std::slice::from_ref(&key)).await.expect("possible");
-    let committed = consumer.committed(std::slice::from_ref(&key)).await.expect("answered");
+    let mut consumer = Consumer::new(config.clone()).expect("the config is valid");
+    consumer.assign(std::slice::from_ref(&key)).await.expect("assign succeeds");
+    let committed =
+        consumer.committed(std::slice::from_ref(&key)).await.expect("the server responds");
     assert_eq!(committed, [(key.clone(), None)]);
     read(&mut consumer, 5).await;
     let offset = OffsetAndMetadata { offset: 2, metadata: "why".to_owned(), leader_epoch: None };
     let later = consumer.commit_later().expect("a group");
     let latest = consumer.commit_offsets_later(&[(key.clone(), offset)]).expect("a group");
-    latest.await.expect("committed");
-    later.await.expect("the one before it was committed before it");
-    let committed = consumer.committed(std::slice::from_ref(&key)).await.expect("answered");
-    let committed = committed[0].1.as_ref().expect("there is one");
+    latest.await.expect("the commit succeeds");
+    later.await.expect("the earlier commit succeeds too");
+    let committed =
+        consumer.committed(std::slice::from_ref(&key)).await.expect("the server responds");
+    let committed = committed[0].1.as_ref().expect("the entry exists");
     assert_eq!((committed.offset, committed.metadata.as_str()), (2, "why"));
-    consumer.close(POLL).await.expect("closed");
+    consumer.close(POLL).await.expect("close succeeds");
 
-    let mut next = Consumer::new(config).expect("valid");
-    next.assign(std::slice::from_ref(&key)).await.expect("possible");
+    let mut next = Consumer::new(config).expect("the config is valid");
+    next.assign(std::slice::from_ref(&key)).await.expect("assign succeeds");
     assert_eq!(values(&read(&mut next, 3).await), [2, 3, 4]);
 }
 
@@ -175,10 +177,11 @@ async fn unreadable_record_is_reported_while_another_partition_has_records() {
     node.write("t", 0, 0..5).await;
     node.write("t", 1, 1_000_000_000..1_000_000_001).await;
     let keys = [TopicPartition::new("t", 0), TopicPartition::new("t", 1)];
-    let mut consumer = Consumer::new(ConsumerConfig::new(&node.address, None)).expect("valid");
+    let mut consumer =
+        Consumer::new(ConsumerConfig::new(&node.address, None)).expect("the config is valid");
     // Only records with a single-digit value fit.
     consumer.limit_decompressed_record_bytes(12);
-    consumer.assign(&keys).await.expect("possible");
+    consumer.assign(&keys).await.expect("assign succeeds");
     for key in &keys {
         consumer.seek(key, 0).expect("assigned");
     }

@@ -24,7 +24,7 @@ fn config(node: &Node, group: &str) -> ConsumerConfig {
 async fn until(consumer: &mut Consumer, what: &str, holds: impl Fn(&Consumer) -> bool) {
     let polled = async {
         while !holds(consumer) {
-            consumer.poll(BRIEF).await.expect("readable");
+            consumer.poll(BRIEF).await.expect("the poll succeeds");
         }
     };
     tokio::time::timeout(POLL, polled).await.unwrap_or_else(|_| panic!("never: {what}"));
@@ -47,31 +47,31 @@ async fn remaining_members_take_over_partitions() {
             node.write(name, partition, first..first + 5).await;
         }
         let heard = Heard::default();
-        let mut first = Consumer::new(config()).expect("valid");
-        first.subscribe([name]).await.expect("possible");
+        let mut first = Consumer::new(config()).expect("the config is valid");
+        first.subscribe([name]).await.expect("subscribe succeeds");
         first.listen(Listener(Arc::clone(&heard))).expect("subscribed");
         assert_eq!(read(&mut first, 20).await.len(), 20, "{name}: all records, each once");
         let before = first.group_metadata().expect("a group");
         assert_eq!(before.member_id.len(), 22, "the member's own id: {before:?}");
-        let mut second = Consumer::new(config()).expect("valid");
-        second.subscribe([name]).await.expect("possible");
+        let mut second = Consumer::new(config()).expect("the config is valid");
+        second.subscribe([name]).await.expect("subscribe succeeds");
         let again = settle(&mut first, &mut second, 2).await;
         assert!(again.is_empty(), "{name}: what was read is committed before it is given away");
         let after = first.group_metadata().expect("a group");
         assert_eq!(after.member_id, before.member_id);
         assert!(after.generation > before.generation, "the epoch goes up: {after:?}");
-        let words = heard.lock().expect("no panic before").join(" ");
+        let words = heard.lock().expect("no thread panicked").join(" ");
         // The very first assignment may be empty.
         let words = words.trim_start_matches("+0 ");
         assert_eq!(words, "+4 -2 +0", "{name}: only what moves is given back");
 
-        first.close(POLL).await.expect("closed");
+        first.close(POLL).await.expect("close succeeds");
         node.write(name, 0, 50..52).await;
         node.write(name, 3, 60..62).await;
         let mut read = values(&read(&mut second, 4).await);
         read.sort_unstable();
         assert_eq!(read, [50, 51, 60, 61], "{name}: offsets were taken over");
-        second.close(POLL).await.expect("closed");
+        second.close(POLL).await.expect("close succeeds");
     }
 }
 
@@ -86,14 +86,14 @@ async fn patterns_match_topics_created_later() {
     node.create("other", 1).await;
     node.write("log-a", 0, 0..2).await;
     node.write("other", 0, 90..92).await;
-    let mut by_regex = Consumer::new(config(&node, "regex")).expect("valid");
-    by_regex.subscribe_regex("log-[a-z]").expect("possible");
+    let mut by_regex = Consumer::new(config(&node, "regex")).expect("the config is valid");
+    by_regex.subscribe_regex("log-[a-z]").expect("subscribe succeeds");
     assert_eq!(values(&read(&mut by_regex, 2).await), [0, 1]);
     assert!(by_regex.subscribe(["other"]).await.is_err(), "names and patterns do not mix");
     let mut config_of_matching = config(&node, "matching");
     config_of_matching.client.metadata_max_age = Duration::from_millis(200);
-    let mut by_function = Consumer::new(config_of_matching).expect("valid");
-    by_function.subscribe_matching(|topic| topic.starts_with("log-")).expect("possible");
+    let mut by_function = Consumer::new(config_of_matching).expect("the config is valid");
+    by_function.subscribe_matching(|topic| topic.starts_with("log-")).expect("subscribe succeeds");
     assert_eq!(values(&read(&mut by_function, 2).await), [0, 1]);
     node.create("log-b", 1).await;
     node.write("log-b", 0, 10..12).await;
@@ -102,11 +102,11 @@ async fn patterns_match_topics_created_later() {
     }
     by_regex.unsubscribe().await;
     assert!(by_regex.assignment().is_empty());
-    by_regex.subscribe(["other"]).await.expect("possible again");
+    by_regex.subscribe(["other"]).await.expect("subscribe succeeds");
     assert_eq!(values(&read(&mut by_regex, 2).await), [90, 91]);
 
-    let mut wrong = Consumer::new(config(&node, "wrong")).expect("valid");
-    wrong.subscribe_regex("[").expect("the coordinator reads it");
+    let mut wrong = Consumer::new(config(&node, "wrong")).expect("the config is valid");
+    wrong.subscribe_regex("[").expect("the client does not validate the pattern");
     let refused = async {
         loop {
             if let Err(error) = wrong.poll(BRIEF).await {
@@ -114,7 +114,8 @@ async fn patterns_match_topics_created_later() {
             }
         }
     };
-    let error = tokio::time::timeout(POLL, refused).await.expect("the coordinator refuses");
+    let error =
+        tokio::time::timeout(POLL, refused).await.expect("the coordinator rejects the pattern");
     assert_eq!(error.code(), Some(ErrorCode::InvalidRegularExpression));
 }
 
@@ -125,12 +126,12 @@ async fn static_members_keep_partitions_over_a_restart() {
     node.write("t", 0, 0..2).await;
     let fixed =
         || ConsumerConfig { group_instance_id: Some("one".to_owned()), ..config(&node, "static") };
-    let mut first = Consumer::new(fixed()).expect("valid");
-    first.subscribe(["t"]).await.expect("possible");
+    let mut first = Consumer::new(fixed()).expect("the config is valid");
+    first.subscribe(["t"]).await.expect("subscribe succeeds");
     read(&mut first, 2).await;
     let before = first.group_metadata().expect("a group");
-    let mut usurper = Consumer::new(fixed()).expect("valid");
-    usurper.subscribe(["t"]).await.expect("possible");
+    let mut usurper = Consumer::new(fixed()).expect("the config is valid");
+    usurper.subscribe(["t"]).await.expect("subscribe succeeds");
     let refused = async {
         loop {
             if let Err(error) = usurper.poll(BRIEF).await {
@@ -138,12 +139,13 @@ async fn static_members_keep_partitions_over_a_restart() {
             }
         }
     };
-    let error = tokio::time::timeout(POLL, refused).await.expect("the place is taken");
+    let error =
+        tokio::time::timeout(POLL, refused).await.expect("the duplicate instance ID is rejected");
     assert_eq!(error.code(), Some(ErrorCode::UnreleasedInstanceId));
-    first.close(POLL).await.expect("closed");
+    first.close(POLL).await.expect("close succeeds");
     node.write("t", 1, 7..8).await;
-    let mut again = Consumer::new(fixed()).expect("valid");
-    again.subscribe(["t"]).await.expect("possible");
+    let mut again = Consumer::new(fixed()).expect("the config is valid");
+    again.subscribe(["t"]).await.expect("subscribe succeeds");
     assert_eq!(values(&read(&mut again, 1).await), [7]);
     let after = again.group_metadata().expect("a group");
     assert_ne!(after.member_id, before.member_id);
@@ -158,8 +160,8 @@ async fn fenced_members_are_notified_and_rejoin() {
     let mut config = config(&node, "slow");
     config.poll_interval_max = Duration::from_millis(500);
     let heard = Heard::default();
-    let mut consumer = Consumer::new(config).expect("valid");
-    consumer.subscribe(["t"]).await.expect("possible");
+    let mut consumer = Consumer::new(config).expect("the config is valid");
+    consumer.subscribe(["t"]).await.expect("subscribe succeeds");
     consumer.listen(Listener(Arc::clone(&heard))).expect("subscribed");
     assert_eq!(values(&read(&mut consumer, 3).await), [0, 1, 2]);
     // A member that does not poll leaves the group, and its commits are then rejected.
@@ -170,9 +172,9 @@ async fn fenced_members_are_notified_and_rejoin() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(POLL, gone).await.expect("it leaves");
+    tokio::time::timeout(POLL, gone).await.expect("the member leaves the group");
     node.write("t", 1, 8..9).await;
-    let words = || heard.lock().expect("no panic before").join(" ");
+    let words = || heard.lock().expect("no thread panicked").join(" ");
     let is_back = |own: &Consumer| words().contains("!2") && own.assignment().len() == 2;
     until(&mut consumer, "it is a member again", is_back).await;
 }
@@ -188,8 +190,8 @@ async fn recreated_topics_are_read_from_the_start() {
     let mut config = config(&node, "again");
     config.client.metadata_max_age = Duration::from_millis(200);
     config.create_topics = false;
-    let mut consumer = Consumer::new(config).expect("valid");
-    consumer.subscribe(["again"]).await.expect("possible");
+    let mut consumer = Consumer::new(config).expect("the config is valid");
+    consumer.subscribe(["again"]).await.expect("subscribe succeeds");
     assert_eq!(values(&read(&mut consumer, 3).await), [0, 1, 2]);
     node.delete("again").await;
     until(&mut consumer, "the topic goes", |own| own.assignment().is_empty()).await;

@@ -46,12 +46,14 @@ pub fn serve(runtime: &Runtime, records: Vec<Record>) -> SocketAddr {
     let (listener, socket) = runtime.block_on(async {
         loop {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-            if let Ok(socket) = UdpSocket::bind(listener.local_addr().expect("bound")).await {
+            if let Ok(socket) =
+                UdpSocket::bind(listener.local_addr().expect("the socket is bound")).await
+            {
                 return (listener, socket);
             }
         }
     });
-    let address = listener.local_addr().expect("bound");
+    let address = listener.local_addr().expect("the socket is bound");
     let records = Arc::new(records);
     let udp_records = Arc::clone(&records);
     runtime.spawn(async move {

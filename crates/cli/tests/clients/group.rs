@@ -18,7 +18,7 @@ pub struct Listener(pub Heard);
 
 impl Listener {
     fn hear(&self, mark: char, partitions: &[TopicPartition]) {
-        self.0.lock().expect("no panic before").push(format!("{mark}{}", partitions.len()));
+        self.0.lock().expect("no thread panicked").push(format!("{mark}{}", partitions.len()));
     }
 }
 
@@ -57,7 +57,8 @@ pub async fn settle(first: &mut Consumer, second: &mut Consumer, share: usize) -
     while first.assignment().len() != share || second.assignment().len() != share {
         assert!(tokio::time::Instant::now() < timeout, "the group never settles");
         for consumer in [&mut *first, &mut *second] {
-            let records = consumer.poll(Duration::from_millis(20)).await.expect("readable");
+            let records =
+                consumer.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
             found.extend(records.iter().filter_map(|record| {
                 std::str::from_utf8(record.value.as_deref()?).ok()?.parse::<u32>().ok()
             }));
@@ -78,27 +79,29 @@ async fn remaining_members_take_over_partitions() {
         let name = assignors[0].name();
         node.create(name, 4).await;
         for partition in 0..4u32 {
-            let partition = i32::try_from(partition).expect("small");
+            let partition = i32::try_from(partition).expect("the number is in range");
             node.write(name, partition, 0..5).await;
         }
         let heard = Heard::default();
-        let mut first = Consumer::new(config(&node, name, &assignors)).expect("valid");
-        first.subscribe([name]).await.expect("possible");
+        let mut first =
+            Consumer::new(config(&node, name, &assignors)).expect("the config is valid");
+        first.subscribe([name]).await.expect("subscribe succeeds");
         first.listen(Listener(Arc::clone(&heard))).expect("subscribed");
         let alone = read(&mut first, 20).await;
         assert_eq!(alone.len(), 20, "{name}: all records, each once");
-        let mut second = Consumer::new(config(&node, name, &assignors)).expect("valid");
-        second.subscribe([name]).await.expect("possible");
+        let mut second =
+            Consumer::new(config(&node, name, &assignors)).expect("the config is valid");
+        second.subscribe([name]).await.expect("subscribe succeeds");
         let again = settle(&mut first, &mut second, 2).await;
         assert!(again.is_empty(), "{name}: what was read is committed before it is given away");
         let kept: BTreeSet<_> = first.assignment().into_iter().collect();
         assert!(second.assignment().iter().all(|key| !kept.contains(key)), "{name}");
         let eager = !assignors.iter().all(|assignor| assignor.is_cooperative());
         let given_back = if eager { "-4" } else { "-2" };
-        let words = heard.lock().expect("no panic before").join(" ");
+        let words = heard.lock().expect("no thread panicked").join(" ");
         assert!(words.contains(given_back), "{name}: {words}");
 
-        first.close(POLL).await.expect("closed");
+        first.close(POLL).await.expect("close succeeds");
         node.write(name, 0, 50..52).await;
         node.write(name, 3, 60..62).await;
         let mut after = values(&read(&mut second, 4).await);
@@ -108,7 +111,7 @@ async fn remaining_members_take_over_partitions() {
             [50, 51, 60, 61],
             "{name}: offsets were taken over, nothing is read twice"
         );
-        second.close(POLL).await.expect("closed");
+        second.close(POLL).await.expect("close succeeds");
     }
 }
 
@@ -121,8 +124,8 @@ async fn patterns_match_new_topics_and_partitions() {
     node.write("other", 0, 90..92).await;
     let mut config = config(&node, "pattern", &[Assignor::Range]);
     config.client.metadata_max_age = Duration::from_millis(200);
-    let mut consumer = Consumer::new(config).expect("valid");
-    consumer.subscribe_matching(|topic| topic.starts_with("log-")).expect("possible");
+    let mut consumer = Consumer::new(config).expect("the config is valid");
+    consumer.subscribe_matching(|topic| topic.starts_with("log-")).expect("subscribe succeeds");
     assert_eq!(values(&read(&mut consumer, 2).await), [0, 1]);
     node.create("log-b", 1).await;
     node.write("log-b", 0, 10..12).await;
@@ -135,7 +138,7 @@ async fn patterns_match_new_topics_and_partitions() {
     assert!(mixed.is_err(), "names and patterns do not mix");
     consumer.unsubscribe().await;
     assert!(consumer.assignment().is_empty());
-    consumer.subscribe(["other"]).await.expect("possible again");
+    consumer.subscribe(["other"]).await.expect("subscribe succeeds");
     assert_eq!(values(&read(&mut consumer, 2).await), [90, 91]);
 }
 
@@ -148,26 +151,26 @@ async fn static_members_keep_partitions_over_a_restart() {
         group_instance_id: Some(instance.to_owned()),
         ..config(&node, "static", &[Assignor::Range])
     };
-    let mut first = Consumer::new(fixed("one")).expect("valid");
-    first.subscribe(["t"]).await.expect("possible");
+    let mut first = Consumer::new(fixed("one")).expect("the config is valid");
+    first.subscribe(["t"]).await.expect("subscribe succeeds");
     read(&mut first, 2).await;
     let generation = first.group_metadata().expect("a group").generation;
-    first.close(POLL).await.expect("closed");
+    first.close(POLL).await.expect("close succeeds");
     node.write("t", 1, 7..8).await;
-    let mut again = Consumer::new(fixed("one")).expect("valid");
-    again.subscribe(["t"]).await.expect("possible");
+    let mut again = Consumer::new(fixed("one")).expect("the config is valid");
+    again.subscribe(["t"]).await.expect("subscribe succeeds");
     assert_eq!(values(&read(&mut again, 1).await), [7]);
     let metadata = again.group_metadata().expect("a group");
     assert_eq!(metadata.generation, generation, "no rebalance took place");
 
-    let mut usurper = Consumer::new(fixed("one")).expect("valid");
-    usurper.subscribe(["t"]).await.expect("possible");
+    let mut usurper = Consumer::new(fixed("one")).expect("the config is valid");
+    usurper.subscribe(["t"]).await.expect("subscribe succeeds");
     let joined = async {
         while usurper.assignment().is_empty() {
-            usurper.poll(Duration::from_millis(20)).await.expect("readable");
+            usurper.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
         }
     };
-    tokio::time::timeout(POLL, joined).await.expect("it takes the place");
+    tokio::time::timeout(POLL, joined).await.expect("the new member gets the partitions");
     let fenced = async {
         loop {
             if let Err(error) = again.poll(Duration::from_millis(20)).await {
@@ -175,7 +178,7 @@ async fn static_members_keep_partitions_over_a_restart() {
             }
         }
     };
-    let error = tokio::time::timeout(POLL, fenced).await.expect("the other one hears of it");
+    let error = tokio::time::timeout(POLL, fenced).await.expect("the old member is fenced");
     assert_eq!(error.code(), Some(ottla_wire::ErrorCode::FencedInstanceId));
 }
 
@@ -203,30 +206,32 @@ async fn offsets_of_revoked_partitions_are_committed_before_a_member_leaves() {
     let config =
         ConsumerConfig { auto_commit: None, ..config(&node, "g", &[Assignor::CooperativeSticky]) };
     for leaves in [true, false] {
-        let mut first = Consumer::new(config.clone()).expect("valid");
-        first.subscribe_with_listener(["t"], HandsOver(true)).await.expect("possible");
-        let mut second = Consumer::new(config.clone()).expect("valid");
+        let mut first = Consumer::new(config.clone()).expect("the config is valid");
+        first.subscribe_with_listener(["t"], HandsOver(true)).await.expect("subscribe succeeds");
+        let mut second = Consumer::new(config.clone()).expect("the config is valid");
         let timeout = tokio::time::Instant::now() + POLL;
         while first.assignment().len() < 4 {
             assert!(tokio::time::Instant::now() < timeout, "the first member gets no partitions");
-            first.poll(Duration::from_millis(20)).await.expect("readable");
+            first.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
         }
-        second.subscribe(["t"]).await.expect("possible");
+        second.subscribe(["t"]).await.expect("subscribe succeeds");
         while first.assignment().len() == 4 {
             assert!(tokio::time::Instant::now() < timeout, "no partition is revoked");
-            second.poll(Duration::from_millis(20)).await.expect("readable");
-            first.poll(Duration::ZERO).await.expect("readable");
+            second.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
+            first.poll(Duration::ZERO).await.expect("the poll succeeds");
         }
         if leaves {
-            first.close(POLL).await.expect("closed")
+            first.close(POLL).await.expect("close succeeds")
         } else {
             first.unsubscribe().await
         }
-        let committed = node.admin().list_group_offsets("g", None).await.expect("answered");
-        let offsets = committed.into_iter().filter_map(|(_, offset)| offset.expect("known"));
+        let committed =
+            node.admin().list_group_offsets("g", None).await.expect("the server responds");
+        let offsets =
+            committed.into_iter().filter_map(|(_, offset)| offset.expect("the lookup succeeds"));
         assert_eq!(offsets.map(|committed| committed.offset).collect::<Vec<_>>(), [5, 5]);
-        second.close(POLL).await.expect("closed");
-        node.admin().delete_groups(&["g".to_owned()]).await.expect("answered");
+        second.close(POLL).await.expect("close succeeds");
+        node.admin().delete_groups(&["g".to_owned()]).await.expect("the server responds");
     }
 }
 
@@ -236,35 +241,35 @@ async fn members_that_are_removed_while_they_join_lose_their_partitions() {
     node.create("t", 4).await;
     let config = config(&node, "g", &[Assignor::CooperativeSticky]);
     let heard = Heard::default();
-    let mut first = Consumer::new(config.clone()).expect("valid");
+    let mut first = Consumer::new(config.clone()).expect("the config is valid");
     let listener = Listener(Arc::clone(&heard));
-    first.subscribe_with_listener(["t"], listener).await.expect("possible");
-    let mut second = Consumer::new(config.clone()).expect("valid");
-    second.subscribe(["t"]).await.expect("possible");
+    first.subscribe_with_listener(["t"], listener).await.expect("subscribe succeeds");
+    let mut second = Consumer::new(config.clone()).expect("the config is valid");
+    second.subscribe(["t"]).await.expect("subscribe succeeds");
     settle(&mut first, &mut second, 2).await;
 
     let timeout = tokio::time::Instant::now() + POLL;
     while first.is_rebalancing() || second.is_rebalancing() {
         assert!(tokio::time::Instant::now() < timeout, "the group never settles");
-        first.poll(Duration::from_millis(20)).await.expect("readable");
-        second.poll(Duration::from_millis(20)).await.expect("readable");
+        first.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
+        second.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
     }
     // The second member does not rejoin yet, so the first member has to wait for it.
-    let mut third = Consumer::new(config).expect("valid");
-    third.subscribe(["t"]).await.expect("possible");
+    let mut third = Consumer::new(config).expect("the config is valid");
+    third.subscribe(["t"]).await.expect("subscribe succeeds");
     while !first.is_rebalancing() {
         assert!(tokio::time::Instant::now() < timeout, "there is no rebalance");
-        third.poll(Duration::from_millis(20)).await.expect("readable");
-        first.poll(Duration::from_millis(20)).await.expect("readable");
+        third.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
+        first.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
     }
     let member = MemberToRemove::MemberId(first.group_metadata().expect("a group").member_id);
     let removed = node.admin().remove_group_members("g", &[member], None).await;
-    assert!(removed.expect("answered").iter().all(|(_, outcome)| outcome.is_ok()));
-    let words = || heard.lock().expect("no panic before").join(" ");
+    assert!(removed.expect("the server responds").iter().all(|(_, outcome)| outcome.is_ok()));
+    let words = || heard.lock().expect("no thread panicked").join(" ");
     while !words().contains("!2") {
         assert!(tokio::time::Instant::now() < timeout, "{}", words());
         for consumer in [&mut first, &mut second, &mut third] {
-            consumer.poll(Duration::from_millis(20)).await.expect("readable");
+            consumer.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
         }
     }
 }

@@ -32,8 +32,8 @@ impl Platform {
         let platform = Platform {
             worker: RefCell::new(None),
             node: Node::start_with(&["group.min.session.timeout.ms=100"]),
-            folder: TempDir::new().expect("a temporary directory"),
-            runtime: Runtime::new().expect("a runtime"),
+            folder: TempDir::new().expect("temp dir is created"),
+            runtime: Runtime::new().expect("the runtime starts"),
         };
         for topic in topics {
             platform.runtime.block_on(platform.node.create(topic, 1));
@@ -50,7 +50,7 @@ impl Platform {
     }
 
     fn ask(&self, method: &str, path: &str, body: Option<&str>) -> (u16, String) {
-        self.worker.borrow().as_ref().expect("running").send(method, path, body)
+        self.worker.borrow().as_ref().expect("it is running").send(method, path, body)
     }
 
     fn try_create(&self, name: &str, config: &Value) -> (u16, String) {
@@ -65,7 +65,7 @@ impl Platform {
 
     /// Waits for the states of a connector and its task, and returns its status.
     fn status(&self, name: &str, states: &str) -> String {
-        self.worker.borrow().as_ref().expect("running").wait_for_states(name, states)
+        self.worker.borrow().as_ref().expect("it is running").wait_for_states(name, states)
     }
 
     /// Waits until the committed offsets of a connector contain `text`.
@@ -77,7 +77,8 @@ impl Platform {
     /// Writes key-value pairs. An empty string means null.
     fn write(&self, topic: &str, records: &[(&str, &str)]) {
         self.runtime.block_on(async {
-            let producer = Producer::new(ProducerConfig::new(&self.node.address)).expect("valid");
+            let producer = Producer::new(ProducerConfig::new(&self.node.address))
+                .expect("the config is valid");
             for (key, value) in records {
                 let record = ProducerRecord {
                     topic: topic.to_owned(),
@@ -85,7 +86,7 @@ impl Platform {
                     value: (!value.is_empty()).then(|| (*value).to_owned().into()),
                     ..ProducerRecord::default()
                 };
-                drop(producer.send(record).await.expect("taken"));
+                drop(producer.send(record).await.expect("the record is queued"));
             }
             producer.flush().await;
         });

@@ -27,7 +27,7 @@ fn stores(prefix: &str) -> Vec<String> {
 
 fn free_address() -> String {
     let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    free.local_addr().expect("bound").to_string()
+    free.local_addr().expect("the socket is bound").to_string()
 }
 
 /// Returns the status, lowercased headers and body of a response, or curl's error message.
@@ -38,8 +38,8 @@ fn curl(url: &str, options: &[&str]) -> Result<(u16, String, String), String> {
     if !output.status.success() {
         return Err(String::from_utf8_lossy(&output.stderr).into_owned());
     }
-    let answer = String::from_utf8(output.stdout).expect("text");
-    let (head, body) = answer.split_once("\r\n\r\n").expect("an answer");
+    let answer = String::from_utf8(output.stdout).expect("valid text");
+    let (head, body) = answer.split_once("\r\n\r\n").expect("the server responds");
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
     Ok((status.expect("a status"), head.to_lowercase(), body.to_owned()))
 }
@@ -58,9 +58,9 @@ fn certificate() -> [String; 4] {
 fn login_file(folder: &Path, context: &str, class: &str, users: &str) -> String {
     let jaas = folder.join("jaas.conf");
     let file = folder.join("users");
-    std::fs::write(&file, users).expect("written");
+    std::fs::write(&file, users).expect("the write succeeds");
     let text = format!("{context} {{ {class} required file=\"{}\"; }};", file.display());
-    std::fs::write(&jaas, text).expect("written");
+    std::fs::write(&jaas, text).expect("the write succeeds");
     format!("java.security.auth.login.config={}", jaas.display())
 }
 
@@ -70,13 +70,13 @@ struct Process(Child);
 impl Process {
     fn start(verb: &str, folder: &Path, lines: &[String]) -> Process {
         let file = folder.join(format!("{verb}.properties"));
-        std::fs::write(&file, lines.join("\n")).expect("written");
+        std::fs::write(&file, lines.join("\n")).expect("the write succeeds");
         let mut command = ottla();
         command.arg(verb).arg(file).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.spawn().expect("the binary starts");
         let mut greeting = String::new();
-        let mut output = BufReader::new(child.stdout.take().expect("piped"));
-        output.read_line(&mut greeting).expect("text");
+        let mut output = BufReader::new(child.stdout.take().expect("stdio is piped"));
+        output.read_line(&mut greeting).expect("valid text");
         assert!(greeting.contains(" on https://"), "{greeting}");
         Process(child)
     }
@@ -97,7 +97,8 @@ fn metrics_are_served_over_https() {
     settings.push(format!("ottla.http.listener=https://{address}"));
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
     let _node = Node::start_with(&settings);
-    let (status, _, body) = curl(&format!("https://{address}/healthz"), &[]).expect("an answer");
+    let (status, _, body) =
+        curl(&format!("https://{address}/healthz"), &[]).expect("the server responds");
     assert_eq!((status, body.as_str()), (200, "ok\n"));
     let stranger = curl(&format!("https://{address}/healthz"), &["--cacert", "/dev/null"]);
     assert!(stranger.is_err(), "{stranger:?}");
@@ -109,7 +110,7 @@ fn metrics_are_served_over_https() {
 #[test]
 fn workers_of_connect_know_users_and_certificates() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("temp dir is created");
     let public = free_address();
     let admin = free_address();
     let class = "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
@@ -132,7 +133,7 @@ fn workers_of_connect_know_users_and_certificates() {
     wait(|| (status(&url("/health"), &known) == Ok(200)).then_some(()));
     assert!(curl(&url("/connectors"), &ALICE).is_err(), "a certificate is required");
 
-    let (status, head, body) = curl(&url("/connectors"), &own).expect("an answer");
+    let (status, head, body) = curl(&url("/connectors"), &own).expect("the server responds");
     assert_eq!((status, body.as_str()), (401, "User cannot access the resource."));
     assert!(head.contains("content-type: application/json"), "{head}");
     assert!(head.contains("x-frame-options: deny"), "{head}");
@@ -147,14 +148,15 @@ fn workers_of_connect_know_users_and_certificates() {
         assert_eq!(self::status(&url(path), options), Ok(expected), "{path} {options:?}");
     }
     let admin = |path: &str| format!("http://{admin}{path}");
-    let (status, head, _) = curl(&admin("/admin/loggers/root"), &ALICE).expect("an answer");
+    let (status, head, _) =
+        curl(&admin("/admin/loggers/root"), &ALICE).expect("the server responds");
     assert!(status == 200 && !head.contains("x-frame-options"), "{head}");
     assert_eq!(self::status(&admin("/admin/loggers"), &[]), Ok(401));
     assert_eq!(self::status(&admin("/connectors"), &ALICE), Ok(404));
 
     let connector = r#"{"name":"d","config":{"connector.class":"Datagen","kafka.topic":"t","quickstart":"orders"}}"#;
     let create = [&known[..], &["-H", "Content-Type: application/json", "-d", connector]].concat();
-    let (status, head, body) = curl(&url("/connectors"), &create).expect("an answer");
+    let (status, head, body) = curl(&url("/connectors"), &create).expect("the server responds");
     assert_eq!(status, 201, "{body}");
     assert!(head.contains(&format!("location: {}", url("/connectors/d"))), "{head}");
 }
@@ -162,7 +164,7 @@ fn workers_of_connect_know_users_and_certificates() {
 #[test]
 fn workers_of_a_group_hand_requests_on_over_https() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("temp dir is created");
     let join = |name: &str| {
         let mut settings = stores("listeners.https.");
         let plain = free_address();
@@ -179,7 +181,7 @@ fn workers_of_a_group_hand_requests_on_over_https() {
         let put = ["-X", "PUT", "-H", "Content-Type: application/json", "-d", config];
         let url = format!("https://{address}/connectors/c{number}/config");
         // Requests are briefly rejected during a rebalance.
-        let head = wait(|| match curl(&url, &put).expect("an answer") {
+        let head = wait(|| match curl(&url, &put).expect("the server responds") {
             (201, head, _) => Some(head),
             (200, ..) => Some(String::new()),
             _ => None,
@@ -194,7 +196,7 @@ fn workers_of_a_group_hand_requests_on_over_https() {
 #[test]
 fn registries_know_users_and_hand_changes_on_over_https() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("temp dir is created");
     let users = "alice: secret,admin\nbob: MD5:5ebe2294ecd0e0f08eab7690d2a6ee69,guest\n";
     let class = "org.eclipse.jetty.jaas.spi.PropertyFileLoginModule";
     let login = login_file(folder.path(), "Registry", class, users);
@@ -211,12 +213,13 @@ fn registries_know_users_and_hand_changes_on_over_https() {
             "authentication.roles=admin,developer".to_owned(),
         ]);
         let own = folder.path().join(name);
-        std::fs::create_dir(&own).expect("created");
+        std::fs::create_dir(&own).expect("creation succeeds");
         (Process::start("registry", &own, &lines), format!("https://{address}"))
     };
     let instances = [start("one"), start("two")];
     for (number, (_, url)) in instances.iter().enumerate() {
-        let (status, head, body) = curl(&format!("{url}/subjects"), &[]).expect("an answer");
+        let (status, head, body) =
+            curl(&format!("{url}/subjects"), &[]).expect("the server responds");
         assert_eq!(
             (status, body.as_str()),
             (401, r#"{"error_code":401,"message":"Unauthorized"}"#)
@@ -228,8 +231,8 @@ fn registries_know_users_and_hand_changes_on_over_https() {
             format!(r#"{{"schema":"{{\"type\":\"fixed\",\"name\":\"F{number}\",\"size\":1}}"}}"#);
         let json = "Content-Type: application/vnd.schemaregistry.v1+json";
         let register = [&ALICE[..], &["-H", json, "-d", &schema]].concat();
-        let (status, _, body) =
-            curl(&format!("{url}/subjects/s{number}/versions"), &register).expect("an answer");
+        let (status, _, body) = curl(&format!("{url}/subjects/s{number}/versions"), &register)
+            .expect("the server responds");
         let id = format!(r#""id":{},"#, number + 1);
         assert!(status == 200 && body.contains(&id), "{status} {body}");
     }
@@ -249,18 +252,18 @@ fn registries_know_users_and_hand_changes_on_over_https() {
     ];
     producer.args(registry.iter().flat_map(|property| ["--property", property]));
     let mut producer = producer.stdin(Stdio::piped()).spawn().expect("the binary starts");
-    let mut input = producer.stdin.take().expect("piped");
-    std::io::Write::write_all(&mut input, b"7\n").expect("written");
+    let mut input = producer.stdin.take().expect("stdio is piped");
+    std::io::Write::write_all(&mut input, b"7\n").expect("the write succeeds");
     drop(input);
-    assert!(producer.wait().expect("it ends").success());
-    let (_, _, body) = curl(&format!("{url}/subjects"), &ALICE).expect("an answer");
+    assert!(producer.wait().expect("the process exits").success());
+    let (_, _, body) = curl(&format!("{url}/subjects"), &ALICE).expect("the server responds");
     assert_eq!(body, r#"["s0","s1","t-value"]"#);
 }
 
 #[test]
 fn sql_is_served_over_https_to_users() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("temp dir is created");
     let class = "org.eclipse.jetty.jaas.spi.PropertyFileLoginModule";
     let address = free_address();
     let mut lines = stores("");
@@ -275,17 +278,17 @@ fn sql_is_served_over_https_to_users() {
     ]);
     let _server = Process::start("sql-server", folder.path(), &lines);
     let url = |path: &str| format!("https://{address}{path}");
-    let (status, head, body) = curl(&url("/info"), &ALICE).expect("an answer");
+    let (status, head, body) = curl(&url("/info"), &ALICE).expect("the server responds");
     assert!(
         status == 200 && head.starts_with("http/2") && body.contains("KsqlServerInfo"),
         "{head}"
     );
-    let (status, _, body) = curl(&url("/info"), &[]).expect("an answer");
+    let (status, _, body) = curl(&url("/info"), &[]).expect("the server responds");
     assert!(status == 401 && body.contains(r#""error_code":40100"#), "{body}");
     assert_eq!(self::status(&url("/healthcheck"), &[]), Ok(200));
 
     let config = folder.path().join("prompt.properties");
-    std::fs::write(&config, stores("").join("\n")).expect("written");
+    std::fs::write(&config, stores("").join("\n")).expect("the write succeeds");
     let prompt = |user: &str| {
         let mut prompt = ottla();
         prompt.args(["sql", &url(""), "-u", user, "-e", "SHOW STREAMS;", "--config-file"]);

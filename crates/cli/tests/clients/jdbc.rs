@@ -258,7 +258,7 @@ fn numbers(platform: &Platform, topic: &str, field: &str, count: usize) -> Vec<i
     let distinct = |records: &[ottla_client::ConsumerRecord]| {
         let mut numbers = Vec::new();
         for record in records {
-            let value = Json::parse(record.value.as_ref().expect("a value")).expect("JSON");
+            let value = Json::parse(record.value.as_ref().expect("a value")).expect("valid JSON");
             let number =
                 value.get("payload").and_then(|row| row.get(field)?.as_i64()).expect("a number");
             if !numbers.contains(&number) {

@@ -38,7 +38,7 @@ async fn read_until(
         ("allow.auto.create.topics", "false"),
         ("metadata.max.age.ms", "500"),
     ]);
-    let mut consumer = Consumer::new(config.expect("valid")).expect("an address");
+    let mut consumer = Consumer::new(config.expect("the config is valid")).expect("an address");
     consumer.assign(&[TopicPartition::new(topic, partition)]).await.expect("assigned");
     let mut records = Vec::new();
     let begun = Instant::now();
@@ -57,7 +57,8 @@ fn values(records: &[ConsumerRecord]) -> BTreeSet<String> {
 async fn retention(node: &Node, topic: &str) -> Option<String> {
     let topic = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.to_owned() };
     let options = DescribeConfigsOptions::default();
-    let described = node.admin().describe_configs(&[topic], &options).await.expect("answered");
+    let described =
+        node.admin().describe_configs(&[topic], &options).await.expect("the server responds");
     let (_, entries) = described.into_iter().next()?;
     let entries = entries.ok()?.into_iter();
     entries.filter(|entry| entry.name == "retention.ms").find_map(|entry| entry.value)
@@ -68,7 +69,7 @@ async fn a_signal_during_the_start_stops_the_flows_that_have_started() {
     // This cluster accepts connections but never responds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let node = Node::start();
-    let silent_address = silent.local_addr().expect("bound").to_string();
+    let silent_address = silent.local_addr().expect("the socket is bound").to_string();
     let properties = file(&node.address, &silent_address, "b->a.enabled=true");
     let maker = MirrorMaker::run(MirrorMaker::command(), &properties);
     maker.logs("Kafka Connect worker started").await;
@@ -82,14 +83,14 @@ async fn topics_and_groups_are_replicated_over_a_crash() {
     let b = Node::start();
     a.create("orders", 2).await;
     a.write("orders", 0, 0..300).await;
-    let producer = Producer::new(ProducerConfig::new(&a.address)).expect("valid");
+    let producer = Producer::new(ProducerConfig::new(&a.address)).expect("the config is valid");
     let special = ProducerRecord::new("orders", "v")
         .with_key("k")
         .with_header("h", vec![0, 255])
         .with_partition(1)
         .with_timestamp(77);
-    let delivery = producer.send(special).await.expect("taken");
-    delivery.await.expect("written");
+    let delivery = producer.send(special).await.expect("the record is queued");
+    delivery.await.expect("the write succeeds");
 
     let maker = MirrorMaker::start(&a, &b, "b.session.timeout.ms=6000");
     let copied = read_until(&b, "a.orders", 1, |records| !records.is_empty()).await;
@@ -122,7 +123,7 @@ async fn topics_and_groups_are_replicated_over_a_crash() {
         ..NewTopic::default()
     };
     let created = a.admin().create_topics(&[later], CreateTopicsOptions::default()).await;
-    assert!(created.expect("answered")[0].1.is_ok());
+    assert!(created.expect("the server responds")[0].1.is_ok());
     a.write("later", 2, 0..1).await;
     read_until(&b, "a.later", 2, |records| !records.is_empty()).await;
     assert_eq!(retention(&b, "a.later").await.as_deref(), Some("123456"));
@@ -133,8 +134,8 @@ async fn topics_and_groups_are_replicated_over_a_crash() {
 fn committed_records_are_replicated_once_while_workers_are_killed() {
     let a = Node::start();
     let b = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let folder = TempDir::new().expect("a temporary directory");
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let folder = TempDir::new().expect("temp dir is created");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let start = |number: u32| {
         let settings = [
             "exactly.once.source.support=enabled",
@@ -171,12 +172,17 @@ fn committed_records_are_replicated_once_while_workers_are_killed() {
                 transactional_id: Some("taken-back".to_owned()),
                 ..ProducerConfig::new(&a.address)
             };
-            let producer = Producer::new(config).expect("valid");
-            producer.init_transactions().await.expect("possible");
-            producer.begin_transaction().expect("possible");
+            let producer = Producer::new(config).expect("the config is valid");
+            producer.init_transactions().await.expect("the producer initializes");
+            producer.begin_transaction().expect("the transaction begins");
             let record = ProducerRecord::new("orders", "taken back").with_partition(0);
-            producer.send(record).await.expect("taken").await.expect("written");
-            producer.abort_transaction().await.expect("possible");
+            producer
+                .send(record)
+                .await
+                .expect("the record is queued")
+                .await
+                .expect("the write succeeds");
+            producer.abort_transaction().await.expect("the call succeeds");
         });
         expected.extend(values.map(|value| value.to_string()));
         let copied = || runtime.block_on(committed(&b, "a.orders"));

@@ -29,8 +29,10 @@ impl Mongo {
     fn start(more: &[&str]) -> Option<Mongo> {
         let program = program("mongod", "micromamba create -c conda-forge mongodb")?;
         let mut server = Server::prepare();
-        let both = ["chain.pem", "key.pem"].map(|name| std::fs::read(fixture(name)).expect("read"));
-        std::fs::write(server.folder().join("both.pem"), both.concat()).expect("written");
+        let both = ["chain.pem", "key.pem"]
+            .map(|name| std::fs::read(fixture(name)).expect("the read succeeds"));
+        std::fs::write(server.folder().join("both.pem"), both.concat())
+            .expect("the write succeeds");
         let usual = format!(
             "--dbpath . --bind_ip 127.0.0.1 --port {} --nounixsocket --wiredTigerCacheSizeGB 0.25
             --setParameter diagnosticDataCollectionEnabled=false --setParameter periodicNoopIntervalSecs=1",
@@ -38,7 +40,7 @@ impl Mongo {
         );
         let arguments = usual.split_whitespace().chain(more.iter().copied()).map(str::to_owned);
         server.start(&program, &arguments.collect::<Vec<_>>());
-        Some(Mongo { server, login: "", runtime: Runtime::new().expect("a runtime") })
+        Some(Mongo { server, login: "", runtime: Runtime::new().expect("the runtime starts") })
     }
 
     /// Starts the only member of a replica set.
@@ -62,7 +64,8 @@ impl Mongo {
     fn ask(&self, database: &str, command: &str) -> Document {
         let uri = format!("mongodb://{}{}/?directConnection=true", self.login, self.address());
         let properties = Properties::from([("connection.uri".to_owned(), uri)]);
-        let deployment = Deployment::new(&properties, &Settings::default()).expect("valid");
+        let deployment =
+            Deployment::new(&properties, &Settings::default()).expect("the config is valid");
         let reply = self.runtime.block_on(async {
             let mut connection = match self.login {
                 "" => deployment.greet(&deployment.uri.seeds[0]).await?.0,
@@ -228,7 +231,8 @@ fn a_copy_that_is_broken_off_keeps_its_token_and_a_gap_is_an_error() {
     assert!(has(r#""n": "text""#)(&records), "{records:?}");
 
     // An event's resume token is not valid for the change stream of another collection.
-    let event = Document::parse(values(&records).last().expect("one")).expect("an event");
+    let event =
+        Document::parse(values(&records).last().expect("the entry exists")).expect("an event");
     let token = event.document("_id").expect("a token").to_json(Style::Relaxed);
     let offsets =
         format!(r#"{{"offsets":[{{"partition":{{"ns":"p"}},"offset":{{"_id":{token:?}}}}}]}}"#);

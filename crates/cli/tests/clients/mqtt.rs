@@ -35,7 +35,7 @@ impl Mosquitto {
             "user root\nlog_type all\npassword_file passwords\n{more}\nlistener {} 127.0.0.1\n",
             server.port
         );
-        std::fs::write(server.folder().join("mosquitto.conf"), config).expect("written");
+        std::fs::write(server.folder().join("mosquitto.conf"), config).expect("the write succeeds");
         server.start(&program, &["-c".to_owned(), "mosquitto.conf".to_owned()]);
         Some(Mosquitto(server))
     }
@@ -54,7 +54,7 @@ impl Mosquitto {
     fn publish(&self, topic: &str, numbers: Range<u32>) {
         let path = self.0.folder().join("lines");
         std::fs::write(&path, texts(numbers).map(|text| text + "\n").collect::<String>())
-            .expect("written");
+            .expect("the write succeeds");
         let mut client = self.client("mosquitto_pub", &format!("-q 2 -l -t {topic}"));
         let status = client.stdin(File::open(path).expect("opened")).status();
         assert!(status.expect("mosquitto_pub runs").success());
@@ -194,7 +194,7 @@ fn lasting_sessions_lose_nothing_when_node_worker_and_server_are_killed() {
     server.0.start_again();
     server.logs("Sending SUBACK", 6);
     let large = server.0.folder().join("large");
-    std::fs::write(&large, vec![b'x'; 2_000_000]).expect("written");
+    std::fs::write(&large, vec![b'x'; 2_000_000]).expect("the write succeeds");
     server.run("mosquitto_pub", &format!("-q 1 -t a/b -f {}", large.display()));
     server.publish("a/b", 60..90);
     arrive(&platform, 90);
@@ -231,7 +231,7 @@ fn sinks_publish_all_but_bad_records_when_worker_and_server_are_killed() {
         let file = File::options().create(true).append(true).open(&path).expect("opened");
         let client = server.client("mosquitto_sub", reader).stdout(file).spawn();
         let _client = Running(client.expect("mosquitto_sub runs"));
-        let heard = || std::fs::read_to_string(&path).expect("read");
+        let heard = || std::fs::read_to_string(&path).expect("the read succeeds");
         until(heard, |heard| texts(0..count).all(|text| heard.lines().any(|line| line == text)));
     };
     arrive(&server, 30);

@@ -94,7 +94,7 @@ impl Database {
         server.start(daemon, &arguments);
         let database = Database { is_mariadb, server, client };
         database.wait_for_answer();
-        database.sql_in("mysql", TUTORIAL).expect("the users are made");
+        database.sql_in("mysql", TUTORIAL).expect("the users are created");
         Some(database)
     }
 
@@ -143,7 +143,10 @@ impl Database {
 
     fn sql_in(&self, database: &str, statements: &str) -> Result<String, String> {
         let mut input = tempfile::tempfile().expect("a temporary file");
-        input.write_all(statements.as_bytes()).and_then(|()| input.rewind()).expect("written");
+        input
+            .write_all(statements.as_bytes())
+            .and_then(|()| input.rewind())
+            .expect("the write succeeds");
         answer(self.client(database).stdin(input))
     }
 
@@ -177,7 +180,7 @@ fn first_files(daemon: &Path, mut install: Command) -> PathBuf {
     let files = kept.join(format!("mysql-{}-{}", program.len(), program.mtime()));
     if !files.exists() {
         fs::create_dir_all(kept).expect("a directory");
-        let folder = TempDir::new_in(kept).expect("a temporary directory");
+        let folder = TempDir::new_in(kept).expect("temp dir is created");
         let made = folder.path().join("data");
         install.arg(format!("--datadir={}", made.display()));
         run(install.arg(format!("--tmpdir={}", folder.path().display())));

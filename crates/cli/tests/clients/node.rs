@@ -37,9 +37,9 @@ impl Node {
 
     /// Starts a node with additional settings, and with Java options in `KAFKA_OPTS`.
     pub fn start_with_options(options: &str, settings: &[&str]) -> Node {
-        let folder = TempDir::new().expect("a temporary directory");
+        let folder = TempDir::new().expect("temp dir is created");
         let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let address = free.local_addr().expect("bound").to_string();
+        let address = free.local_addr().expect("the socket is bound").to_string();
         drop(free);
         let child = Node::launch(&address, &folder, options, settings);
         let options = options.to_owned();
@@ -49,7 +49,7 @@ impl Node {
 
     /// Kills the node but keeps its data.
     pub fn stop(&mut self) {
-        self.child.kill().expect("running");
+        self.child.kill().expect("it is running");
         self.child.wait().expect("ended");
     }
 
@@ -78,10 +78,10 @@ impl Node {
         }
         command.current_dir(folder.path()).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.stderr(Stdio::inherit()).spawn().expect("the binary starts");
-        let mut output = BufReader::new(child.stdout.take().expect("piped"));
+        let mut output = BufReader::new(child.stdout.take().expect("stdio is piped"));
         let mut said = String::new();
         while !said.contains("stop with") {
-            let size = output.read_line(&mut said).expect("text");
+            let size = output.read_line(&mut said).expect("valid text");
             assert!(size > 0, "the node ended: {said}");
         }
         // Drains the rest of its output, so that the pipe does not fill up.
@@ -90,7 +90,7 @@ impl Node {
     }
 
     pub fn admin(&self) -> Admin {
-        Admin::new(Cluster::new(ClientConfig::new(&self.address)).expect("an address"))
+        Admin::new(Cluster::new(ClientConfig::new(&self.address)).expect("the config is valid"))
     }
 
     pub async fn create(&self, topic: &str, partitions: i32) {
@@ -98,7 +98,7 @@ impl Node {
         let partitions = Some(partitions);
         let topic = NewTopic { name, partitions, ..NewTopic::default() };
         let created = self.admin().create_topics(&[topic], CreateTopicsOptions::default()).await;
-        for (name, outcome) in created.expect("answered") {
+        for (name, outcome) in created.expect("the server responds") {
             outcome.unwrap_or_else(|error| panic!("{name}: {error}"));
         }
     }
@@ -107,28 +107,29 @@ impl Node {
         let wanted =
             NewPartitions { topic: topic.to_owned(), total: partitions, assignments: None };
         let grown = self.admin().create_partitions(&[wanted], false).await;
-        for (name, outcome) in grown.expect("answered") {
+        for (name, outcome) in grown.expect("the server responds") {
             outcome.unwrap_or_else(|error| panic!("{name}: {error}"));
         }
     }
 
     pub async fn delete(&self, topic: &str) {
         let gone = self.admin().delete_topics(&[TopicRef::Name(topic.to_owned())]).await;
-        for (_, outcome) in gone.expect("answered") {
+        for (_, outcome) in gone.expect("the server responds") {
             outcome.unwrap_or_else(|error| panic!("{topic}: {error}"));
         }
     }
 
     /// Writes these values, in this order, with timestamps 1000, 2000, ...
     pub async fn write(&self, topic: &str, partition: i32, values: std::ops::Range<u32>) {
-        let producer = Producer::new(ProducerConfig::new(&self.address)).expect("valid");
+        let producer =
+            Producer::new(ProducerConfig::new(&self.address)).expect("the config is valid");
         for value in values {
             let record = ProducerRecord {
                 partition: Some(partition),
                 timestamp: Some(i64::from(value + 1) * 1000),
                 ..ProducerRecord::new(topic, value.to_string())
             };
-            let delivery = producer.send(record).await.expect("taken");
+            let delivery = producer.send(record).await.expect("the record is queued");
             drop(delivery);
         }
         producer.flush().await;

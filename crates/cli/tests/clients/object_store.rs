@@ -38,7 +38,7 @@ async fn a_bucket_keeps_the_contract_and_names_what_is_wrong() {
     contract::check(store.clone(), 3).await;
 
     let metadata = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let service = format!("http://{}", metadata.local_addr().expect("bound"));
+    let service = format!("http://{}", metadata.local_addr().expect("the socket is bound"));
     std::thread::spawn(move || serve_role(&metadata));
     let endpoint = bucket.endpoint();
     let read = async |url: &str, secret: Option<&str>| {
@@ -50,7 +50,7 @@ async fn a_bucket_keeps_the_contract_and_names_what_is_wrong() {
             secret: Secret(secret.to_owned()),
             session_token: None,
         });
-        settings.open().expect("valid").get("below/this/s").await
+        settings.open().expect("the config is valid").get("below/this/s").await
     };
     assert_eq!(read("s3://bucket", None).await, Ok("".into()));
     for (url, secret, code) in

@@ -99,7 +99,8 @@ impl Scene {
 
     fn write(&self, topic: &str, records: Vec<(Option<&str>, Option<Value>)>) {
         self.runtime.block_on(async {
-            let producer = Producer::new(ProducerConfig::new(&self.node.address)).expect("valid");
+            let producer = Producer::new(ProducerConfig::new(&self.node.address))
+                .expect("the config is valid");
             for (key, value) in records {
                 let record = ProducerRecord {
                     key: key.map(|key| key.to_owned().into()),
@@ -107,14 +108,18 @@ impl Scene {
                     timestamp: Some(1_700_000_000_000),
                     ..ProducerRecord::new(topic, "")
                 };
-                drop(producer.send(record).await.expect("taken"));
+                drop(producer.send(record).await.expect("the record is queued"));
             }
             producer.flush().await;
         });
     }
 
     fn statuses(&self) -> String {
-        self.worker.as_ref().expect("running").send("GET", "/connectors?expand=status", None).1
+        self.worker
+            .as_ref()
+            .expect("it is running")
+            .send("GET", "/connectors?expand=status", None)
+            .1
     }
 
     fn expect(&self, index: &str, documents: &Value) {
@@ -122,8 +127,10 @@ impl Scene {
     }
 
     fn type_of(&self, index: &str, field: &str) -> Value {
-        let mapping =
-            self.engine.ask("GET", &format!("/{index}/_mapping"), None).expect("an answer");
+        let mapping = self
+            .engine
+            .ask("GET", &format!("/{index}/_mapping"), None)
+            .expect("the server responds");
         let first = mapping.as_object().and_then(|indices| indices.values().next());
         first.expect("an index")["mappings"]["properties"][field]["type"].clone()
     }
@@ -137,11 +144,11 @@ impl Scene {
 fn documents_follow_their_topics_over_bad_records_new_schemas_and_crashes() {
     let Some(engine) = Engine::start() else { return };
     let node = Node::start();
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     TOPICS.iter().for_each(|topic| runtime.block_on(node.create(topic, 1)));
     let aliased = engine.ask("PUT", "/kept", Some(r#"{"aliases": {"current": {}}}"#));
-    assert_eq!(aliased.expect("an answer")["acknowledged"], true);
-    let folder = TempDir::new().expect("a temporary directory");
+    assert_eq!(aliased.expect("the server responds")["acknowledged"], true);
+    let folder = TempDir::new().expect("temp dir is created");
     let mut scene = Scene { worker: None, engine, node, runtime, folder };
     scene.start_worker();
     quick_starts(&scene);
@@ -199,7 +206,7 @@ fn types_and_bad_records(scene: &Scene) -> Value {
     }
     let letters = wait(|| Some(scene.letters("dead")).filter(|letters| letters.len() >= 3));
     let count = |letter: &String| {
-        serde_json::from_str::<Value>(letter).expect("JSON")["payload"]["count"].to_string()
+        serde_json::from_str::<Value>(letter).expect("valid JSON")["payload"]["count"].to_string()
     };
     let mut counts: Vec<String> = letters.iter().map(count).collect();
     counts.sort_unstable();
@@ -232,7 +239,8 @@ fn visits(count: usize) -> Value {
 fn data_stream(scene: &Scene) {
     scene.write("hits", vec![(None, order(0))]);
     scene.expect("web-visits", &visits(1));
-    let streams = scene.engine.ask("GET", "/_data_stream/web-visits", None).expect("an answer");
+    let streams =
+        scene.engine.ask("GET", "/_data_stream/web-visits", None).expect("the server responds");
     assert_eq!(streams["data_streams"][0]["template"], "web-visits-connector-data-stream-template");
     assert_eq!(scene.type_of("web-visits", "count"), "integer");
 }
@@ -266,6 +274,6 @@ fn crashes(scene: &mut Scene, mut orders: Value) {
     scene.expect("current", &orders);
     scene.expect("users", &Value::Object(users));
     scene.expect("web-visits", &visits(4));
-    assert_eq!(scene.letters("late"), Vec::<String>::new(), "repeated records are no conflicts");
+    assert_eq!(scene.letters("late"), Vec::<String>::new(), "redelivered records do not conflict");
     assert!(!scene.statuses().contains("FAILED"), "{}", scene.statuses());
 }

@@ -61,15 +61,15 @@ impl Database {
             eprintln!("skipped: PostgreSQL is not installed (apt-get install postgresql)");
             return None;
         };
-        let folder = TempDir::new().expect("a temporary directory");
+        let folder = TempDir::new().expect("temp dir is created");
         let own = (number("id", &["-u"])?, number("id", &["-g"])?);
         let owner = match own {
             (0, _) => (number("id", &["-u", "postgres"])?, number("id", &["-g", "postgres"])?),
             own => own,
         };
-        chown(folder.path(), Some(owner.0), Some(owner.1)).expect("changed");
+        chown(folder.path(), Some(owner.0), Some(owner.1)).expect("the change succeeds");
         let secret = folder.path().join("password");
-        std::fs::write(&secret, PASSWORD).expect("written");
+        std::fs::write(&secret, PASSWORD).expect("the write succeeds");
         let port = 5432;
         let settings = Vec::new();
         let mut database = Database { folder, programs, owner, port, settings, process: None };
@@ -121,14 +121,15 @@ impl Database {
         let path = |name: &str| data.join(name);
         for file in ["chain.pem", "key.pem"] {
             std::fs::copy(Path::new(FIXTURES).join(file), path(file)).expect("copied");
-            std::fs::set_permissions(path(file), Permissions::from_mode(0o600)).expect("changed");
-            chown(path(file), Some(self.owner.0), Some(self.owner.1)).expect("changed");
+            std::fs::set_permissions(path(file), Permissions::from_mode(0o600))
+                .expect("the change succeeds");
+            chown(path(file), Some(self.owner.0), Some(self.owner.1)).expect("the change succeeds");
         }
         let rules = std::fs::read_to_string(path("pg_hba.conf")).expect("rules");
         let rules = format!("hostnossl all all all reject\n{rules}");
-        std::fs::write(path("pg_hba.conf"), rules).expect("written");
+        std::fs::write(path("pg_hba.conf"), rules).expect("the write succeeds");
         let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        self.port = free.local_addr().expect("bound").port();
+        self.port = free.local_addr().expect("the socket is bound").port();
         drop(free);
         let settings = [
             "listen_addresses=127.0.0.1",
@@ -145,7 +146,7 @@ impl Database {
         if let Some(mut process) = self.process.take() {
             let id = process.id().to_string();
             assert!(Command::new("kill").args(["-QUIT", &id]).status().expect("kill").success());
-            process.wait().expect("it ends");
+            process.wait().expect("the process exits");
         }
     }
 
@@ -164,7 +165,7 @@ impl Database {
     fn query(&self, database: &str, sql: &str) -> String {
         let output = self.try_query(database, sql);
         assert!(output.status.success(), "{sql}: {output:?}");
-        String::from_utf8(output.stdout).expect("text").trim().to_owned()
+        String::from_utf8(output.stdout).expect("valid text").trim().to_owned()
     }
 
     /// Runs a SQL file from the golden directory.
@@ -219,7 +220,7 @@ async fn read(consumer: &mut Consumer, records: &mut Vec<ConsumerRecord>, count:
             "{} of {count} records: {topics:#?}",
             records.len()
         );
-        records.extend(consumer.poll(Duration::from_millis(200)).await.expect("polled"));
+        records.extend(consumer.poll(Duration::from_millis(200)).await.expect("the poll succeeds"));
     }
 }
 
@@ -230,7 +231,7 @@ fn events(node: &Node) -> Consumer {
         ("auto.offset.reset", "earliest"),
         ("metadata.max.age.ms", "200"),
     ]);
-    let mut consumer = Consumer::new(config.expect("valid")).expect("an address");
+    let mut consumer = Consumer::new(config.expect("the config is valid")).expect("an address");
     consumer.subscribe_matching(|topic: &str| topic.starts_with("srv.")).expect("subscribed");
     consumer
 }
@@ -260,14 +261,14 @@ fn comparable(json: &Json) -> Json {
 async fn events_are_those_of_debezium() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE DATABASE golden");
     database.run("golden", "tables.sql");
     let worker = Worker::start(&node, folder.path(), &[], &[&database.source("golden", "")]);
     let golden =
         std::fs::read_to_string(Path::new(GOLDEN).join("events.jsonl")).expect("the golden events");
     let expected: Vec<Json> =
-        golden.lines().map(|line| Json::parse(line.as_bytes()).expect("JSON")).collect();
+        golden.lines().map(|line| Json::parse(line.as_bytes()).expect("valid JSON")).collect();
     let stage = |name: &str| {
         let is_in = |event: &&Json| event.get("stage").and_then(Json::as_str) == Some(name);
         expected.iter().filter(is_in).count()
@@ -295,7 +296,7 @@ async fn events_are_those_of_debezium() {
             ("value", ours.and_then(|record| record.value.as_ref())),
         ] {
             let theirs = event.get(part).cloned().unwrap_or(Json::Null);
-            let mut ours = ours.map_or(Json::Null, |bytes| Json::parse(bytes).expect("JSON"));
+            let mut ours = ours.map_or(Json::Null, |bytes| Json::parse(bytes).expect("valid JSON"));
             // The golden file includes each schema only with its first event.
             if let Json::Object(members) = &mut ours
                 && theirs.get("schema").is_none()
@@ -345,7 +346,7 @@ fn compare(place: &str, ours: &Json, theirs: &Json, differences: &mut Vec<String
 async fn tables_are_copied_while_servers_and_workers_crash() {
     let Some(mut database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE DATABASE copy");
     database.query("postgres", "CREATE TABLE a (id int PRIMARY KEY, v text, n numeric(9,2))");
     let insert = |from: i32| {
@@ -373,7 +374,7 @@ async fn tables_are_copied_while_servers_and_workers_crash() {
                 "SELECT count(*), sum(hashtext(t::text)::bigint) FROM (SELECT id, v, n FROM {table}) t"
             );
             let output = database.try_query(name, &sql);
-            String::from_utf8(output.stdout).expect("text")
+            String::from_utf8(output.stdout).expect("valid text")
         };
         (table(database, "postgres", "a"), table(database, "copy", "copied"))
     };
@@ -423,7 +424,7 @@ async fn tables_are_copied_while_servers_and_workers_crash() {
 async fn queried_rows_come_once_while_database_and_worker_restart() {
     let Some(mut database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE b (id int PRIMARY KEY, v text, at timestamp DEFAULT now())",
@@ -461,7 +462,7 @@ async fn queried_rows_come_once_while_database_and_worker_restart() {
     worker.stop();
     for topic in ["srv.incrementing.b", "srv.timestamp.incrementing.b"] {
         let ids = records.iter().filter(|record| &*record.topic == topic).map(|record| {
-            let row = Json::parse(record.value.as_ref().expect("a row")).expect("JSON");
+            let row = Json::parse(record.value.as_ref().expect("a row")).expect("valid JSON");
             let id = row.get("id").and_then(Json::as_i64).expect("an id");
             assert_eq!(row.get("v").and_then(Json::as_str), Some(format!("v{id}").as_str()));
             id
@@ -475,7 +476,7 @@ fn connections_are_encrypted_as_sslmode_says() {
     let Some(mut database) = Database::start() else { return };
     database.encrypt();
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
     let fixtures = std::path::absolute(FIXTURES).expect("a path").display().to_string();
     let port = database.port;

@@ -23,7 +23,7 @@ impl Redis {
         let program = program("redis-server", "apt-get install redis-server")?;
         let mut server = Server::prepare();
         let config = format!("bind 127.0.0.1\nport {}\nsave \"\"\n{more}\n", server.port);
-        std::fs::write(server.folder().join("redis.conf"), config).expect("written");
+        std::fs::write(server.folder().join("redis.conf"), config).expect("the write succeeds");
         server.start(&program, &["redis.conf".to_owned()]);
         Some(Redis(server))
     }

@@ -38,18 +38,18 @@ impl Registry {
             format!("kafkastore.bootstrap.servers=PLAINTEXT://{}", node.address),
         ];
         lines.extend(settings.iter().map(|setting| (*setting).to_owned()));
-        file.write_all(lines.join("\n").as_bytes()).expect("written");
+        file.write_all(lines.join("\n").as_bytes()).expect("the write succeeds");
         let mut command = ottla();
         command.arg("registry").arg(file.path());
         let piped = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = piped.spawn().expect("the binary starts");
         let mut greeting = String::new();
-        let mut output = BufReader::new(child.stdout.take().expect("piped"));
-        output.read_line(&mut greeting).expect("text");
+        let mut output = BufReader::new(child.stdout.take().expect("stdio is piped"));
+        output.read_line(&mut greeting).expect("valid text");
         if greeting.contains("serves schemas") {
             return Ok(Registry { child, address });
         }
-        let output = child.wait_with_output().expect("it ends");
+        let output = child.wait_with_output().expect("the process exits");
         Err(String::from_utf8_lossy(&output.stderr).into_owned())
     }
 
@@ -57,9 +57,9 @@ impl Registry {
     pub async fn ask(&self, method: &str, path: &str, body: &str) -> String {
         let request = request(method, path).body(Bytes::copy_from_slice(body.as_bytes()));
         shown(
-            &exchange(&self.address, request.expect("valid"), WAIT_TIMEOUT)
+            &exchange(&self.address, request.expect("the input is valid"), WAIT_TIMEOUT)
                 .await
-                .expect("a response"),
+                .expect("the server responds"),
         )
     }
 
@@ -77,7 +77,10 @@ impl Registry {
     }
 
     pub fn client(&self) -> Arc<RegistryClient> {
-        Arc::new(RegistryClient::new(RegistryClientConfig::new(&self.address)).expect("an address"))
+        Arc::new(
+            RegistryClient::new(RegistryClientConfig::new(&self.address))
+                .expect("the config is valid"),
+        )
     }
 }
 
@@ -100,7 +103,7 @@ fn assert_members(answer: &str, members: &str) {
 
 fn free_address() -> String {
     let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    free.local_addr().expect("bound").to_string()
+    free.local_addr().expect("the socket is bound").to_string()
 }
 
 fn request(method: &str, path: &str) -> hyper::http::request::Builder {
@@ -115,7 +118,7 @@ fn shown(response: &Response<Bytes>) -> String {
 #[tokio::test]
 async fn requests_are_answered_as_by_confluents_registry() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let int = r#"{"schema":"\"int\""}"#;
     registry
         .check(&[
@@ -193,7 +196,7 @@ async fn requests_are_answered_as_by_confluents_registry() {
 #[tokio::test]
 async fn settings_modes_and_contexts_are_answered_as_by_confluents_registry() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let int = r#"{"schema":"\"int\""}"#;
     let string = r#"{"schema":"\"string\""}"#;
     let refused = |status: u32, code: u32, message: &str| {
@@ -261,7 +264,7 @@ async fn settings_modes_and_contexts_are_answered_as_by_confluents_registry() {
 #[tokio::test]
 async fn tags_and_associations_are_kept() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let schema = r#"{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"a\",\"type\":\"int\"}]}"}"#;
     let tag = r#"{"tagsToAdd":[{"schemaEntity":{"entityPath":"R.a","entityType":"sr_field"},"tags":["PII"]}]}"#;
     registry
@@ -273,8 +276,9 @@ async fn tags_and_associations_are_kept() {
         .await;
     // An instance resends a forwarded change if the response was lost.
     let again = request("POST", "/subjects/s/versions/latest/tags").header("x-repeated", "true");
-    let again = again.body(Bytes::from_static(tag.as_bytes())).expect("valid");
-    let answer = exchange(&registry.address, again, WAIT_TIMEOUT).await.expect("a response");
+    let again = again.body(Bytes::from_static(tag.as_bytes())).expect("the input is valid");
+    let answer =
+        exchange(&registry.address, again, WAIT_TIMEOUT).await.expect("the server responds");
     assert_members(&shown(&answer), r#"{"id":2}"#);
     registry.check(&[("GET", "/subjects/s/versions", "", "200 [1,2]")]).await;
     let found = registry.ask("GET", "/subjects/s/versions/2?findTags=PII", "").await;
@@ -301,7 +305,7 @@ async fn tags_and_associations_are_kept() {
 #[tokio::test]
 async fn schemas_go_to_the_subject_that_a_topic_is_associated_with() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let int = r#"{"schema":"\"int\""}"#;
     let shared = r#"{"resourceName":"orders","resourceNamespace":"lkc","resourceId":"7","associations":[{"associationType":"value","subject":"shared","lifecycle":"WEAK"}]}"#;
     registry.check(&[("POST", "/subjects/shared/versions", int, r#"200 … {"id":1}"#)]).await;
@@ -312,7 +316,7 @@ async fn schemas_go_to_the_subject_that_a_topic_is_associated_with() {
         let settings =
             WriterSettings::from_properties(Field::Value, &[(key, cluster.to_owned())].into());
         let schema = Schema::new(SchemaType::Avro, "\"long\"");
-        let settings = settings.expect("valid");
+        let settings = settings.expect("the config is valid");
         let serializer = Serializer::with_settings(registry.client(), schema, settings);
         serializer.serialize(topic, &7).await.expect("serialized")
     };
@@ -330,7 +334,7 @@ async fn schemas_go_to_the_subject_that_a_topic_is_associated_with() {
 #[tokio::test]
 async fn settings_are_removed_by_null_and_answered_whole() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let logical = r#"{"compatibilityPolicy":"logical"}"#;
     let refused = r#"422 {"error_code":42203,"message":"The compatibility policy LOGICAL is not supported. Set compatibilityPolicy to STRICT or LENIENT."}"#;
     registry
@@ -365,7 +369,7 @@ async fn settings_are_removed_by_null_and_answered_whole() {
 #[tokio::test]
 async fn descriptors_are_answered_as_they_were_sent() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let schema =
         r#"{"schemaType":"PROTOBUF","schema":"CgZzY2hlbWEiDgoBQRIJCgFhGAEgASgJYgZwcm90bzM="}"#;
     let text = r#"200 … {"schema":"syntax = \"proto3\";\n\nmessage A {\n  string a = 1;\n}\n"}"#;
@@ -380,8 +384,8 @@ async fn descriptors_are_answered_as_they_were_sent() {
 #[tokio::test]
 async fn instances_elect_a_writer_that_all_changes_go_to() {
     let node = Node::start();
-    let first = Registry::start(&node, &[]).expect("started");
-    let second = Registry::start(&node, &[]).expect("started");
+    let first = Registry::start(&node, &[]).expect("startup succeeds");
+    let second = Registry::start(&node, &[]).expect("startup succeeds");
     for number in 0..6 {
         let asked = if number % 2 == 0 { &first } else { &second };
         let body = schema_named(number);
@@ -393,8 +397,11 @@ async fn instances_elect_a_writer_that_all_changes_go_to() {
             assert_eq!(registry.ask("GET", &path, "").await, "200 [1]");
         }
     }
-    let groups =
-        node.admin().describe_groups(&["schema-registry".to_owned()]).await.expect("answered");
+    let groups = node
+        .admin()
+        .describe_groups(&["schema-registry".to_owned()])
+        .await
+        .expect("the server responds");
     for (_, group) in groups {
         let group = group.expect("described");
         assert_eq!((group.protocol_type.as_str(), group.members.len()), ("sr", 2));
@@ -403,7 +410,7 @@ async fn instances_elect_a_writer_that_all_changes_go_to() {
     drop(first);
     let given = second.ask("POST", "/subjects/s7/versions", &schema_named(7)).await;
     assert_members(&given, r#"{"id":7}"#);
-    let third = Registry::start(&node, &[]).expect("started");
+    let third = Registry::start(&node, &[]).expect("startup succeeds");
     drop(second);
     let given = third.ask("POST", "/subjects/s8/versions", &schema_named(8)).await;
     assert_members(&given, r#"{"id":8}"#);
@@ -416,7 +423,7 @@ fn schema_named(number: usize) -> String {
 #[tokio::test]
 async fn registration_whose_client_hangs_up_is_made_or_not() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     // Nothing is written before a writer is elected.
     let first = registry.ask("POST", "/subjects/first/versions", &schema_named(99)).await;
     assert_members(&first, r#"{"id":1}"#);
@@ -428,11 +435,13 @@ async fn registration_whose_client_hangs_up_is_made_or_not() {
             body.len()
         );
         let mut stream = std::net::TcpStream::connect(&registry.address).expect("connected");
-        stream.write_all(request.as_bytes()).expect("sent");
+        stream.write_all(request.as_bytes()).expect("the send succeeds");
         // Some clients wait briefly, so that they disconnect at different stages of the write.
         if number % 3 > 0 {
             let wait = Duration::from_micros(150 * (number as u64 % 20));
-            stream.set_read_timeout(Some(wait.max(Duration::from_micros(1)))).expect("set");
+            stream
+                .set_read_timeout(Some(wait.max(Duration::from_micros(1))))
+                .expect("the change succeeds");
             let _ = std::io::Read::read(&mut stream, &mut [0]);
         }
     }
@@ -461,7 +470,7 @@ async fn registration_whose_client_hangs_up_is_made_or_not() {
 #[tokio::test]
 async fn ids_of_deleted_schemas_are_not_given_again_after_a_restart() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     registry
         .check(&[
             ("POST", "/subjects/s/versions", r#"{"schema":"\"int\""}"#, r#"200 … {"id":1}"#),
@@ -471,7 +480,7 @@ async fn ids_of_deleted_schemas_are_not_given_again_after_a_restart() {
         ])
         .await;
     drop(registry);
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let found = registry.ask("GET", "/subjects/s/versions/1/schema", "").await;
     assert_eq!(found, r#"200 "int""#);
     let given = registry.ask("POST", "/subjects/u/versions", r#"{"schema":"\"string\""}"#).await;
@@ -489,7 +498,7 @@ async fn topic_that_would_lose_schemas_is_refused_with_the_command_that_mends_it
         .unwrap_or_else(|| panic!("no command in {refusal}"));
     let mended = run(&command.split_whitespace().collect::<Vec<_>>(), "");
     assert!(mended.status.success(), "{mended:?}");
-    Registry::start(&node, &[]).expect("started");
+    Registry::start(&node, &[]).expect("startup succeeds");
 }
 
 #[tokio::test]
@@ -500,8 +509,8 @@ async fn node_has_a_registry_that_refuses_other_machines_and_pages() {
     assert!(node.admin().list_topics(true).await.expect("listed").is_empty());
     let ask = async |header: &str, value: &str| {
         let request = request("GET", "/subjects").header(header, value).body(Bytes::new());
-        let response = exchange(&address, request.expect("valid"), WAIT_TIMEOUT).await;
-        response.expect("a response").status().as_u16()
+        let response = exchange(&address, request.expect("the input is valid"), WAIT_TIMEOUT).await;
+        response.expect("the server responds").status().as_u16()
     };
     assert_eq!(ask("Origin", "http://example.com").await, 403);
     assert_eq!(ask("Origin", "null").await, 403);
@@ -513,10 +522,10 @@ async fn node_has_a_registry_that_refuses_other_machines_and_pages() {
 
 #[tokio::test]
 async fn registry_beside_a_secured_node_has_a_login_of_its_own_and_users() {
-    let folder = tempfile::TempDir::new().expect("a folder");
+    let folder = tempfile::TempDir::new().expect("temp dir is created");
     let write = |name: &str, text: &str| {
         let path = folder.path().join(name);
-        std::fs::write(&path, text).expect("written");
+        std::fs::write(&path, text).expect("the write succeeds");
         path.display().to_string()
     };
     let plain = "org.apache.kafka.common.security.plain.PlainLoginModule required";
@@ -554,8 +563,8 @@ async fn registry_beside_a_secured_node_has_a_login_of_its_own_and_users() {
         let schema = Bytes::from_static(br#"{"schema":"\"int\""}"#);
         let request =
             request("POST", "/subjects/s/versions").header("Authorization", authorization);
-        let request = request.body(schema).expect("valid");
-        shown(&exchange(&address, request, WAIT_TIMEOUT).await.expect("a response"))
+        let request = request.body(schema).expect("the input is valid");
+        shown(&exchange(&address, request, WAIT_TIMEOUT).await.expect("the server responds"))
     };
     assert!(register("Basic eve").await.starts_with("401 "));
     // alice:secret
@@ -574,7 +583,7 @@ const PROTOBUF: &str = r#"syntax = "proto3"; message Other {} message Order { in
 #[tokio::test]
 async fn serializers_exchange_rust_types_in_all_formats() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let order = Order { id: 7, note: Some("späti".to_owned()) };
     for (format, schema) in
         [(SchemaType::Avro, AVRO), (SchemaType::Json, "{}"), (SchemaType::Protobuf, PROTOBUF)]
@@ -594,7 +603,7 @@ async fn serializers_exchange_rust_types_in_all_formats() {
         let config =
             SerializerConfig { auto_register: false, ..SerializerConfig::new(Field::Value) };
         let known = Serializer::new(registry.client(), Schema::new(format, schema), config.clone());
-        known.frame_message(&topic, b"").await.expect("known");
+        known.frame_message(&topic, b"").await.expect("the lookup succeeds");
         let other = Serializer::new(registry.client(), Schema::new(format, schema), config);
         other.frame_message("other", b"").await.expect_err("not registered");
     }
@@ -603,13 +612,13 @@ async fn serializers_exchange_rust_types_in_all_formats() {
 #[tokio::test]
 async fn serializers_work_through_an_outage_of_the_registry() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let address = registry.address.clone();
     let client = RegistryClientConfig {
         latest_ttl: Some(Duration::ZERO),
         ..RegistryClientConfig::new(&address)
     };
-    let client = Arc::new(RegistryClient::new(client).expect("an address"));
+    let client = Arc::new(RegistryClient::new(client).expect("the config is valid"));
     let register = async |text: &str| {
         let schema = Schema::new(SchemaType::Avro, text);
         client.register("t-value", &schema, false).await.expect("registered")
@@ -626,29 +635,29 @@ async fn serializers_work_through_an_outage_of_the_registry() {
     let id = |bytes: &Bytes| i32::from_be_bytes(bytes[1..5].try_into().expect("an id"));
     let bytes = serializer.serialize("t", &7).await.expect("serialized");
     assert_eq!(id(&bytes), first);
-    assert_eq!(deserializer.deserialize::<i64>("t", &bytes).await.expect("read"), 7);
+    assert_eq!(deserializer.deserialize::<i64>("t", &bytes).await.expect("the read succeeds"), 7);
 
     drop(registry);
     // Cached schemas keep working, including the latest version, while lookups of other schemas
     // wait.
     let bytes = serializer.serialize("t", &8).await.expect("serialized");
     assert_eq!(id(&bytes), first);
-    assert_eq!(deserializer.deserialize::<i64>("t", &bytes).await.expect("read"), 8);
+    assert_eq!(deserializer.deserialize::<i64>("t", &bytes).await.expect("the read succeeds"), 8);
     let error = serializer.serialize("other", &8).await.expect_err("not known");
     assert!(error.is_outage(), "{error}");
 
-    let _registry = Registry::start_at(address, &node, &[]).expect("started");
+    let _registry = Registry::start_at(address, &node, &[]).expect("startup succeeds");
     let second = register("\"long\"").await;
     assert_ne!(first, second);
     let bytes = serializer.serialize("t", &9).await.expect("serialized");
     assert_eq!(id(&bytes), second);
-    assert_eq!(deserializer.deserialize::<i64>("t", &bytes).await.expect("read"), 9);
+    assert_eq!(deserializer.deserialize::<i64>("t", &bytes).await.expect("the read succeeds"), 9);
 }
 
 #[tokio::test]
 async fn missing_schemas_are_answered_from_memory() {
     let mut node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let quickest = async || {
         let mut quickest = WAIT_TIMEOUT;
         for _ in 0..10 {
@@ -672,7 +681,7 @@ async fn missing_schemas_are_answered_from_memory() {
 #[tokio::test]
 async fn schema_that_no_record_can_hold_is_refused_at_once() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     // The request is just within the size limit, but the record also contains the subject.
     let padding = "x".repeat(1_046_000);
     let schema = format!(
@@ -688,7 +697,7 @@ async fn schema_that_no_record_can_hold_is_refused_at_once() {
 #[tokio::test]
 async fn console_tools_write_and_read_records_with_schemas() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let url = format!("schema.registry.url=http://{}", registry.address);
     let protobuf = PROTOBUF.replace("message Other {} ", "");
     for (format, schema, line) in [
@@ -720,8 +729,8 @@ pub fn run(arguments: &[&str], input: &str) -> Output {
     let mut command = ottla();
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the binary starts");
-    let mut stdin = child.stdin.take().expect("piped");
+    let mut stdin = child.stdin.take().expect("stdio is piped");
     stdin.write_all(input.as_bytes()).expect("read by the tool");
     drop(stdin);
-    child.wait_with_output().expect("it ends")
+    child.wait_with_output().expect("the process exits")
 }

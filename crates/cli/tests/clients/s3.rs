@@ -44,7 +44,7 @@ fn expect(
     summary: impl Fn(&BTreeMap<String, Vec<u8>>) -> String,
     expected: &str,
 ) -> BTreeMap<String, Vec<u8>> {
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     let store = bucket.store(folder);
     let read = async || {
         let mut objects = BTreeMap::new();
@@ -73,7 +73,7 @@ fn keys(objects: &BTreeMap<String, Vec<u8>>) -> String {
 fn quick_start_works_as_pasted_and_no_status_shows_a_secret() {
     let Some(bucket) = Bucket::start() else { return };
     let platform = Platform::start(&["s3_topic"]);
-    let registry = Registry::start(&platform.node, &[]).expect("started");
+    let registry = Registry::start(&platform.node, &[]).expect("startup succeeds");
     let url = format!("schema.registry.url=http://{}", registry.address);
     let schema = r#"value.schema={"type":"record","name":"myrecord","fields":[{"name":"f1","type":"string"}]}"#;
     let producer = [
@@ -147,7 +147,7 @@ fn expect_rows(bucket: &Bucket, count: u32) {
             .values()
             .flat_map(|bytes| serde_json::Deserializer::from_slice(bytes).into_iter());
         let id = |row: serde_json::Result<serde_json::Value>| {
-            row.expect("JSON")["id"].as_u64().expect("an id")
+            row.expect("valid JSON")["id"].as_u64().expect("an id")
         };
         let mut ids: Vec<u64> = rows.map(id).collect();
         ids.sort_unstable();

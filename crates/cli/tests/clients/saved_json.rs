@@ -31,21 +31,22 @@ fn saved(text: &str) -> Vec<Vec<u8>> {
 }
 
 /// Sends a request and returns the status and body of the response.
-async fn send(address: &str, (method, path): (&str, &str), body: Vec<u8>) -> String {
+async fn send(address: &str, method: &str, path: &str, body: Vec<u8>) -> String {
     let request = Request::builder().method(method).uri(path);
     let request = request.header(CONTENT_TYPE, "application/json").body(body.into());
-    let answer =
-        exchange(address, request.expect("a request"), WAIT_TIMEOUT).await.expect("answered");
+    let answer = exchange(address, request.expect("a request"), WAIT_TIMEOUT)
+        .await
+        .expect("the server responds");
     format!("{} {}", answer.status().as_u16(), String::from_utf8_lossy(answer.body()))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn malformed_connector_json_is_reported_with_line_and_column() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let body = "{\"name\": \"a\",\n \"config\": {\"topic\": \"t\",}}";
-    let response = send(&worker.address, ("POST", "/connectors"), body.into()).await;
+    let response = send(&worker.address, "POST", "/connectors", body.into()).await;
     // The Apache worker responds with the same status.
     let expected =
         r#"500 {"error_code":500,"message":"Invalid JSON at line 2, column 26: trailing comma"}"#;
@@ -55,8 +56,8 @@ async fn malformed_connector_json_is_reported_with_line_and_column() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_server_reads_json_in_every_encoding() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a folder");
-    let registry = Registry::start(&node, &[]).expect("it starts");
+    let folder = TempDir::new().expect("temp dir is created");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let server = Server::start_with(&node, &folder, &free_address(), &[]);
     server.run(
@@ -66,18 +67,18 @@ async fn every_server_reads_json_in_every_encoding() {
     let connector = r#"{"connector.class": "FileStreamSource", "name": "Zürich", "topic": "t"}"#;
     let rows = "{\"target\": \"s\"}\n{\"v\": \"Zürich\"}\n{\"v\": \"Zürich\"}";
     let mut inserted = 0;
-    for (address, call, text) in [
-        (&registry.address, ("POST", "/subjects/s/versions"), r#"{"schema": "\"string\""}"#),
-        (&worker.address, ("PUT", validate), connector),
-        (&server.address, ("POST", "/ksql"), r#"{"ksql": "DESCRIBE s;"}"#),
-        (&server.address, ("POST", "/inserts-stream"), rows),
+    for (address, method, path, text) in [
+        (&registry.address, "POST", "/subjects/s/versions", r#"{"schema": "\"string\""}"#),
+        (&worker.address, "PUT", validate, connector),
+        (&server.address, "POST", "/ksql", r#"{"ksql": "DESCRIBE s;"}"#),
+        (&server.address, "POST", "/inserts-stream", rows),
     ] {
-        let plain = send(address, call, text.into()).await;
-        assert!(plain.starts_with("200 "), "{call:?}: {plain}");
+        let plain = send(address, method, path, text.into()).await;
+        assert!(plain.starts_with("200 "), "{method} {path}: {plain}");
         for body in saved(text) {
-            let shown = format!("{call:?} {:?}", &body[..4]);
-            assert_eq!(send(address, call, body).await, plain, "{shown}");
-            inserted += 2 * usize::from(call.1 == "/inserts-stream");
+            let shown = format!("{method} {path} {:?}", &body[..4]);
+            assert_eq!(send(address, method, path, body).await, plain, "{shown}");
+            inserted += 2 * usize::from(path == "/inserts-stream");
         }
     }
     assert_eq!(server.run("SELECT v FROM s;"), format!("V\n{}", "Zürich\n".repeat(inserted + 2)));

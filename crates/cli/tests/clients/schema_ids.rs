@@ -37,7 +37,7 @@ const FORMATS: [(&str, &str, &str); 3] = [
 #[tokio::test]
 async fn serializers_put_ids_into_headers_and_find_them_there() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     for (format, schema) in
         [(SchemaType::Avro, AVRO), (SchemaType::Json, "{}"), (SchemaType::Protobuf, PROTOBUF)]
     {
@@ -98,11 +98,11 @@ done
 #[test]
 fn tools_and_connectors_read_and_write_ids_in_headers() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
-    let registry = Registry::start(&node, &[]).expect("started");
+    let folder = TempDir::new().expect("temp dir is created");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let program = folder.path().join("ottla-connector-keeper");
-    std::fs::write(&program, KEEPER).expect("written");
-    std::fs::set_permissions(&program, Permissions::from_mode(0o755)).expect("changed");
+    std::fs::write(&program, KEEPER).expect("the write succeeds");
+    std::fs::set_permissions(&program, Permissions::from_mode(0o755)).expect("the change succeeds");
     let plugins = format!("plugin.path={}", folder.path().display());
     let worker = Worker::start(&node, folder.path(), &[&plugins], &[]);
     let create = |name: &str, config: String| {
@@ -112,7 +112,7 @@ fn tools_and_connectors_read_and_write_ids_in_headers() {
     };
     let url = format!("schema.registry.url=http://{}", registry.address);
     let input = folder.path().join("in.txt");
-    std::fs::write(&input, "one\n").expect("written");
+    std::fs::write(&input, "one\n").expect("the write succeeds");
     for (format, schema, converter) in FORMATS {
         let common = ["--bootstrap-server", &node.address, "--topic", format, "--property", &url];
         let verb = format!("{format}-console-producer");
@@ -130,7 +130,7 @@ fn tools_and_connectors_read_and_write_ids_in_headers() {
             lines.lines().last().unwrap_or_else(|| panic!("{read:?}")).to_owned()
         };
         let line = consume(format, &["--property", "print.schema.ids=true"]);
-        let (data, id) = line.split_once('\t').expect("an id behind the data");
+        let (data, id) = line.split_once('\t').expect("an ID follows the data");
         assert_eq!((data, id.len()), ("{\"id\":7}", 36), "{line}");
 
         let converter = format!(
@@ -160,7 +160,7 @@ fn tools_and_connectors_read_and_write_ids_in_headers() {
         );
         create(&format!("{format}-source"), source);
         let line = consume(&topic, &["--property", "print.schema.ids=true"]);
-        let (data, id) = line.split_once('\t').expect("an id behind the data");
+        let (data, id) = line.split_once('\t').expect("an ID follows the data");
         assert!(data.contains("\"one\"") && id.len() == 36, "{line}");
     }
     worker.stop();

@@ -30,7 +30,7 @@ async fn register(registry: &Registry, subject: &str, rule: &str) -> i32 {
 #[tokio::test]
 async fn data_with_rules_is_neither_written_nor_read_without_them() {
     let node = Node::start();
-    let registry = Registry::start(&node, &[]).expect("started");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let id = register(&registry, "t-value", "").await;
     let schema = || Schema::new(SchemaType::Avro, SCHEMA);
     let value = serde_json::json!({ "line": "secret" });
@@ -42,9 +42,10 @@ async fn data_with_rules_is_neither_written_nor_read_without_them() {
         assert!(refused.to_string().contains(MISSED), "{refused}");
     }
     let disabled = [("rule.executors.pii.disabled".to_owned(), "true".to_owned())].into();
-    let settings = WriterSettings::from_properties(Field::Value, &disabled).expect("valid");
+    let settings =
+        WriterSettings::from_properties(Field::Value, &disabled).expect("the config is valid");
     let serializer = Serializer::with_settings(registry.client(), schema(), settings);
-    let bytes = serializer.serialize("t", &value).await.expect("asked for");
+    let bytes = serializer.serialize("t", &value).await.expect("the rule is disabled");
 
     let deserializer = Deserializer::new(registry.client(), Field::Value);
     let refused = deserializer.deserialize_json("t", &bytes).await.expect_err("not decrypted");
@@ -60,7 +61,7 @@ async fn data_with_rules_is_neither_written_nor_read_without_them() {
 #[tokio::test]
 async fn tools_and_connectors_do_not_write_what_a_rule_would_encrypt() {
     let node = Node::start();
-    let registry = Arc::new(Registry::start(&node, &[]).expect("started"));
+    let registry = Arc::new(Registry::start(&node, &[]).expect("startup succeeds"));
     register(&registry, "t-value", "").await;
     let url = format!("schema.registry.url=http://{}", registry.address);
     let schema = format!("value.schema={SCHEMA}");
@@ -70,9 +71,9 @@ async fn tools_and_connectors_do_not_write_what_a_rule_would_encrypt() {
     let told = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert!(!refused.status.success() && told.contains(MISSED), "{refused:?}");
 
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let input = folder.path().join("in.txt");
-    std::fs::write(&input, "secret\n").expect("written");
+    std::fs::write(&input, "secret\n").expect("the write succeeds");
     let converter = "io.confluent.connect.avro.AvroConverter";
     let config = format!(
         r#"{{"connector.class":"FileStreamSource","file":"{}","topic":"t","value.converter":"{converter}","value.converter.schema.registry.url":"http://{}","value.converter.auto.register.schemas":"false","value.converter.use.latest.version":"true","transforms":"h","transforms.h.type":"org.apache.kafka.connect.transforms.HoistField$Value","transforms.h.field":"line"}}"#,

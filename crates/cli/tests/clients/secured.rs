@@ -44,7 +44,7 @@ impl Secured {
         // Bind all ports at the same time, so that they are distinct.
         let free = [(); 5].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
         let [open, encrypted, elsewhere, login, both] =
-            free.map(|free| free.local_addr().expect("bound").to_string());
+            free.map(|free| free.local_addr().expect("the socket is bound").to_string());
         let settings = [
             format!(
                 "listeners=OPEN://{open},ENCRYPTED://{encrypted},ELSEWHERE://{elsewhere},LOGIN://{login},BOTH://{both}"
@@ -80,7 +80,7 @@ impl Secured {
         };
         let altered =
             admin(&self.open, &Settings::new()).alter_user_scram_credentials(&[bob]).await;
-        for (user, outcome) in altered.expect("answered") {
+        for (user, outcome) in altered.expect("the server responds") {
             outcome.unwrap_or_else(|error| panic!("{user}: {error}"));
         }
     }
@@ -92,8 +92,8 @@ fn all<'a>(address: &'a str, settings: &'a Settings) -> Vec<(&'a str, &'a str)> 
 }
 
 fn admin(address: &str, settings: &Settings) -> Admin {
-    let config = ClientConfig::from_pairs(all(address, settings)).expect("valid");
-    Admin::new(Cluster::new(config).expect("an address"))
+    let config = ClientConfig::from_pairs(all(address, settings)).expect("the config is valid");
+    Admin::new(Cluster::new(config).expect("the config is valid"))
 }
 
 fn trusting() -> Settings {
@@ -135,7 +135,7 @@ fn both(password: &str) -> Settings {
 /// Starts a token issuer on a free port for clients that know its secret, and returns its URL.
 fn issuer() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let url = format!("http://{}/token", listener.local_addr().expect("bound"));
+    let url = format!("http://{}/token", listener.local_addr().expect("the socket is bound"));
     thread::spawn(move || {
         for stream in listener.incoming() {
             let mut reader = BufReader::new(stream.expect("a client"));
@@ -155,9 +155,9 @@ fn issuer() -> String {
             let known = format!("Basic {}", BASE64.encode("client:hers"));
             let (status, body) = if head.contains(&known) {
                 let module = "a.B required unsecuredLoginStringClaim_sub=\"carol\";";
-                let module = LoginModule::parse(module).expect("valid");
+                let module = LoginModule::parse(module).expect("the input is valid");
                 let now_ms = UNIX_EPOCH.elapsed().expect("after 1970").as_millis() as i64;
-                let token = create_token(&module, now_ms).expect("valid");
+                let token = create_token(&module, now_ms).expect("the input is valid");
                 ("200 OK", format!(r#"{{"access_token":"{token}"}}"#))
             } else {
                 ("401 Unauthorized", r#"{"error":"invalid_client"}"#.to_owned())
@@ -187,7 +187,7 @@ async fn records_go_through_every_way_in() {
     let token = admin(&node.login, &plain("secret"))
         .create_delegation_token(&token)
         .await
-        .expect("alice may have one");
+        .expect("alice can create a token");
     assert_eq!(token.owner.name(), "alice");
     let ways = [
         (&node.encrypted, trusting()),
@@ -198,17 +198,21 @@ async fn records_go_through_every_way_in() {
         (&node.both, both("secret")),
     ];
     for (number, (address, settings)) in (0..).zip(&ways) {
-        let config = ProducerConfig::from_pairs(all(address, settings)).expect("valid");
-        let producer = Producer::new(config).expect("an address");
+        let config =
+            ProducerConfig::from_pairs(all(address, settings)).expect("the config is valid");
+        let producer = Producer::new(config).expect("the config is valid");
         let delivery = producer.send(ProducerRecord::new("t", number.to_string())).await;
-        delivery.expect("taken").await.unwrap_or_else(|error| panic!("{settings:?}: {error}"));
+        delivery
+            .expect("the write is accepted")
+            .await
+            .unwrap_or_else(|error| panic!("{settings:?}: {error}"));
         let own = [("group.id", "readers"), ("auto.offset.reset", "earliest")];
         let pairs = all(address, settings).into_iter().chain(own);
-        let config = ConsumerConfig::from_pairs(pairs).expect("valid");
-        let mut consumer = Consumer::new(config).expect("an address");
-        consumer.subscribe(["t"]).await.expect("possible");
+        let config = ConsumerConfig::from_pairs(pairs).expect("the config is valid");
+        let mut consumer = Consumer::new(config).expect("the config is valid");
+        consumer.subscribe(["t"]).await.expect("subscribe succeeds");
         assert_eq!(values(&read(&mut consumer, 1).await), [number], "{settings:?}");
-        consumer.close(POLL).await.expect("closed");
+        consumer.close(POLL).await.expect("close succeeds");
     }
 }
 
@@ -216,16 +220,16 @@ async fn records_go_through_every_way_in() {
 async fn refusals(address: &str, settings: &Settings) -> [Error; 3] {
     let begun = Instant::now();
     let listed = admin(address, settings).list_topics(true).await;
-    let config = ProducerConfig::from_pairs(all(address, settings)).expect("valid");
-    let producer = Producer::new(config).expect("an address");
+    let config = ProducerConfig::from_pairs(all(address, settings)).expect("the config is valid");
+    let producer = Producer::new(config).expect("the config is valid");
     let sent = match producer.send(ProducerRecord::new("t", "x")).await {
         Ok(delivery) => delivery.await,
         Err(error) => Err(error),
     };
     let pairs = all(address, settings).into_iter().chain([("group.id", "refused")]);
-    let config = ConsumerConfig::from_pairs(pairs).expect("valid");
-    let mut consumer = Consumer::new(config).expect("an address");
-    consumer.subscribe(["t"]).await.expect("possible");
+    let config = ConsumerConfig::from_pairs(pairs).expect("the config is valid");
+    let mut consumer = Consumer::new(config).expect("the config is valid");
+    consumer.subscribe(["t"]).await.expect("subscribe succeeds");
     let polled = consumer.poll(POLL).await;
     assert!(begun.elapsed() < Duration::from_secs(20), "{settings:?}: {:?}", begun.elapsed());
     [listed.expect_err("refused"), sent.expect_err("refused"), polled.expect_err("refused")]

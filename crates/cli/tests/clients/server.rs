@@ -43,7 +43,7 @@ pub struct Server {
 impl Server {
     /// Reserves a directory and a free port for [`start`](Self::start).
     pub fn prepare() -> Server {
-        let folder = TempDir::new().expect("a temporary directory");
+        let folder = TempDir::new().expect("temp dir is created");
         let claim = |port: u16| {
             let claim = UdpSocket::bind(("127.0.0.1", port)).ok()?;
             TcpStream::connect(("127.0.0.1", port)).is_err().then_some((port, claim))

@@ -77,7 +77,8 @@ impl<'a> Source<'a> {
     /// in `settings` is replaced with the node's address.
     pub fn new(
         sql: &'a dyn Fn(&str) -> String,
-        (schema, signal_table): (&'a str, &'a str),
+        schema: &'a str,
+        signal_table: &'a str,
         settings: &str,
     ) -> Source<'a> {
         let settings = format!(
@@ -85,8 +86,8 @@ impl<'a> Source<'a> {
              incremental.snapshot.chunk.size=7\n"
         );
         let node = Node::start();
-        let folder = TempDir::new().expect("a temporary directory");
-        let runtime = Runtime::new().expect("a runtime");
+        let folder = TempDir::new().expect("temp dir is created");
+        let runtime = Runtime::new().expect("the runtime starts");
         let last_number = Cell::new(100);
         Source { sql, schema, signal_table, settings, node, folder, runtime, last_number }
     }
@@ -124,18 +125,22 @@ impl<'a> Source<'a> {
         self.runtime.block_on(async {
             let config = ConsumerConfig::new(&self.node.address, None);
             let config = ConsumerConfig { offset_reset: OffsetReset::Earliest, ..config };
-            let mut consumer = Consumer::new(config).expect("valid");
+            let mut consumer = Consumer::new(config).expect("the config is valid");
             let topic = format!("srv.{}.{table}", self.schema);
-            let partitions = consumer.partitions_of(&topic).await.expect("answered");
-            consumer.assign(&partitions).await.expect("possible");
+            let partitions = consumer.partitions_of(&topic).await.expect("the server responds");
+            consumer.assign(&partitions).await.expect("assign succeeds");
             let json = |text: Option<&str>| Json::parse(text.unwrap_or("null").as_bytes());
             let mut events = Vec::new();
-            for (partition, end) in consumer.end_offsets(&partitions).await.expect("answered") {
-                while consumer.position(&partition).await.expect("known") < end {
-                    for record in consumer.poll(Duration::from_millis(50)).await.expect("read") {
+            for (partition, end) in
+                consumer.end_offsets(&partitions).await.expect("the server responds")
+            {
+                while consumer.position(&partition).await.expect("the lookup succeeds") < end {
+                    for record in
+                        consumer.poll(Duration::from_millis(50)).await.expect("the read succeeds")
+                    {
                         let key = json(record.key_str());
                         let value = json(record.value_str());
-                        events.push((key.expect("JSON"), value.expect("JSON")));
+                        events.push((key.expect("valid JSON"), value.expect("valid JSON")));
                     }
                 }
             }
@@ -199,7 +204,7 @@ impl<'a> Source<'a> {
         until(|| self.compare());
         assert_eq!(self.read("table1", "key.id"), ["1", "3"]);
         let first = self.read("table2", "key.a").iter().filter(|a| *a == "0").count();
-        assert_eq!(first, 10, "the table goes on where it was");
+        assert_eq!(first, 10, "the snapshot resumes where it stopped");
     }
 
     /// Waits for an offset while changing rows of `table2` other than the first ten. Rows change
@@ -308,10 +313,16 @@ impl<'a> Source<'a> {
 
     fn send(&self, key: &str, value: &str) {
         self.runtime.block_on(async {
-            let producer = Producer::new(ProducerConfig::new(&self.node.address)).expect("valid");
+            let producer = Producer::new(ProducerConfig::new(&self.node.address))
+                .expect("the config is valid");
             let record =
                 ProducerRecord::new("srv-signal", value.to_owned()).with_key(key.to_owned());
-            producer.send(record).await.expect("taken").await.expect("written");
+            producer
+                .send(record)
+                .await
+                .expect("the record is queued")
+                .await
+                .expect("the write succeeds");
         });
     }
 }

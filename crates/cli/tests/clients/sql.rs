@@ -31,14 +31,15 @@ impl Server {
 
     /// Starts a server with additional settings.
     pub fn start_with(node: &Node, state: &TempDir, address: &str, settings: &[&str]) -> Server {
-        Server::start_in("UTC", node, (state, address), settings)
+        Server::start_in("UTC", node, state, address, settings)
     }
 
     /// Starts a server in a time zone.
     fn start_in(
         zone: &str,
         node: &Node,
-        (state, address): (&TempDir, &str),
+        state: &TempDir,
+        address: &str,
         settings: &[&str],
     ) -> Server {
         let mut file = NamedTempFile::new().expect("a file");
@@ -55,14 +56,14 @@ impl Server {
         ];
         let settings = settings.iter().map(|setting| (*setting).to_owned());
         let lines: Vec<_> = lines.into_iter().chain(settings).collect();
-        file.write_all(lines.join("\n").as_bytes()).expect("written");
+        file.write_all(lines.join("\n").as_bytes()).expect("the write succeeds");
         let mut command = ottla();
         command.arg("sql-server").arg(file.path()).env("TZ", zone);
         let mut child =
             command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("the binary starts");
         let mut greeting = String::new();
-        let mut output = BufReader::new(child.stdout.take().expect("piped"));
-        output.read_line(&mut greeting).expect("text");
+        let mut output = BufReader::new(child.stdout.take().expect("stdio is piped"));
+        output.read_line(&mut greeting).expect("valid text");
         assert!(greeting.contains("serves SQL"), "{greeting}");
         Server { child, address: address.to_owned() }
     }
@@ -112,7 +113,7 @@ impl Drop for Server {
 
 pub fn free_address() -> String {
     let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    free.local_addr().expect("bound").to_string()
+    free.local_addr().expect("the socket is bound").to_string()
 }
 
 /// Returns the tutorial's persistent statements, its pull query and its push query.
@@ -124,11 +125,11 @@ fn tutorial() -> (String, String, String) {
 
 /// Writes `count` browser visits with the given timestamp.
 async fn visit(node: &Node, system: &str, count: usize, timestamp: i64) {
-    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
+    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
     for _ in 0..count {
         let line = format!("\"GET /\" 200 \"Mozilla/5.0 ({system})\"");
         let record = ProducerRecord::new("access_log", line).with_timestamp(timestamp);
-        drop(producer.send(record).await.expect("taken"));
+        drop(producer.send(record).await.expect("the record is queued"));
     }
     producer.flush().await;
 }
@@ -141,14 +142,14 @@ fn configured_node_serves_sql_over_http_2() {
     const REQUEST: &[u8] = b"\0\0\x14\x01\x05\0\0\0\x01\x82\x86\x04\x05/info\x01\x09localhost";
     let address = free_address();
     let _node = Node::start_with(&[&format!("ottla.sql.listener={address}")]);
-    let mut connection = TcpStream::connect(&address).expect("it listens");
+    let mut connection = TcpStream::connect(&address).expect("the server is listening");
     connection.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a socket");
     let sent = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", SETTINGS, REQUEST].concat();
-    connection.write_all(&sent).expect("sent");
+    connection.write_all(&sent).expect("the send succeeds");
     let mut answer = Vec::new();
     while !String::from_utf8_lossy(&answer).contains("KsqlServerInfo") {
         let mut part = [0; 4096];
-        let size = connection.read(&mut part).expect("an answer");
+        let size = connection.read(&mut part).expect("the server responds");
         assert!(size > 0, "closed after {answer:?}");
         answer.extend(&part[..size]);
     }
@@ -162,7 +163,7 @@ async fn visits_are_counted_exactly_across_a_crash() {
         // The visits have old timestamps.
         "log.retention.ms=-1",
     ]);
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let address = free_address();
     let server = Server::start(&node, &state, &address);
     let (running, pull, push) = tutorial();
@@ -193,7 +194,7 @@ fn latest_value_is_the_last_one_written_to_any_partition() {
         "transaction.state.log.num.partitions=2",
         "group.min.session.timeout.ms=100",
     ]);
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let server = Server::start(&node, &state, &free_address());
     server.run(
         "CREATE STREAM prices (id INT KEY, name STRING, price INT)
@@ -217,7 +218,7 @@ fn latest_value_is_the_last_one_written_to_any_partition() {
 #[tokio::test(flavor = "multi_thread")]
 async fn paused_query_stands_still_and_its_table_can_be_read() {
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let server = Server::start(&node, &state, &free_address());
     server.run(
         "CREATE STREAM visits (page STRING) WITH (KAFKA_TOPIC='visits', VALUE_FORMAT='JSON', PARTITIONS=1);\
@@ -245,7 +246,7 @@ async fn paused_query_stands_still_and_its_table_can_be_read() {
 #[tokio::test(flavor = "multi_thread")]
 async fn table_of_a_failed_query_says_why_it_cannot_be_read() {
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let address = free_address();
     let server = Server::start(&node, &state, &address);
     server.run(
@@ -256,7 +257,7 @@ async fn table_of_a_failed_query_says_why_it_cannot_be_read() {
     server.run_until("SELECT n FROM pages;", |rows| rows == "N\n1\n");
     drop(server);
     let deleted = node.admin().delete_topics(&[TopicRef::Name("visits".to_owned())]).await;
-    assert!(deleted.expect("answered").iter().all(|(_, outcome)| outcome.is_ok()));
+    assert!(deleted.expect("the server responds").iter().all(|(_, outcome)| outcome.is_ok()));
     let server = Server::start(&node, &state, &address);
     let begun = Instant::now();
     loop {
@@ -271,8 +272,8 @@ async fn table_of_a_failed_query_says_why_it_cannot_be_read() {
 #[test]
 fn times_without_a_zone_are_those_of_the_server() {
     let node = Node::start();
-    let state = TempDir::new().expect("a folder");
-    let server = Server::start_in("Asia/Tokyo", &node, (&state, &free_address()), &[]);
+    let state = TempDir::new().expect("temp dir is created");
+    let server = Server::start_in("Asia/Tokyo", &node, &state, &free_address(), &[]);
     server.run(
         "CREATE STREAM visits (at STRING) WITH (KAFKA_TOPIC='visits', VALUE_FORMAT='JSON', PARTITIONS=1,
              TIMESTAMP='at', TIMESTAMP_FORMAT='yyyy-MM-dd HH:mm');
@@ -287,7 +288,7 @@ fn times_without_a_zone_are_those_of_the_server() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tables_and_queries_are_visible_while_the_cluster_is_down() {
     let mut node = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let server = Server::start(&node, &state, &free_address());
     server.run(
         "CREATE STREAM visits (page STRING) WITH (KAFKA_TOPIC='visits', VALUE_FORMAT='JSON', PARTITIONS=1);\
@@ -306,8 +307,8 @@ async fn tables_and_queries_are_visible_while_the_cluster_is_down() {
 /// Returns the number of topics and groups in the cluster.
 async fn left(node: &Node) -> (usize, usize) {
     let admin = node.admin();
-    let topics = admin.list_topics(true).await.expect("answered").len();
-    let (groups, _) = admin.list_groups(&Default::default()).await.expect("answered");
+    let topics = admin.list_topics(true).await.expect("the server responds").len();
+    let (groups, _) = admin.list_groups(&Default::default()).await.expect("the server responds");
     (topics, groups.len())
 }
 
@@ -315,7 +316,7 @@ async fn left(node: &Node) -> (usize, usize) {
 async fn dropped_push_queries_leave_nothing_behind() {
     const QUERIES: usize = 300;
     let node = Node::start();
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let server = Server::start(&node, &state, &free_address());
     server
         .run("CREATE STREAM s (a INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);");
@@ -323,22 +324,22 @@ async fn dropped_push_queries_leave_nothing_behind() {
     let open = descriptors(&server);
     let body = r#"{"sql": "SELECT a, COUNT(*) AS n FROM s GROUP BY a EMIT CHANGES;"}"#;
     for _ in 0..QUERIES {
-        let mut socket = TcpStream::connect(&server.address).expect("it listens");
+        let mut socket = TcpStream::connect(&server.address).expect("the server is listening");
         write!(
             socket,
             "POST /query-stream HTTP/1.1\r\nHost: {}\r\nContent-Length: {}\r\n\r\n{body}",
             server.address,
             body.len()
         )
-        .expect("sent");
+        .expect("the send succeeds");
         let mut status = String::new();
-        BufReader::new(socket).read_line(&mut status).expect("an answer");
+        BufReader::new(socket).read_line(&mut status).expect("the server responds");
         assert!(status.contains("200"), "{status}");
     }
     assert_eq!(left(&node).await, before);
     let begun = Instant::now();
     while descriptors(&server) > open + 10 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "queries of clients that are gone run on");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "queries outlive their clients");
         std::thread::park_timeout(PAUSE);
     }
 }
@@ -351,7 +352,7 @@ fn descriptors(server: &Server) -> usize {
 #[test]
 fn requests_change_neither_the_way_to_kafka_nor_internal_topics() {
     let node = Node::start();
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let server = Server::start(&node, &state, &free_address());
     let same = &node.address;
     for statement in [
@@ -394,7 +395,7 @@ fn records_that_topics_would_reject_are_skipped() {
         .output()
         .expect("the binary starts");
     assert!(created.status.success(), "{created:?}");
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let server = Server::start(&node, &state, &free_address());
     server.run(
         "CREATE STREAM orders (name STRING, at BIGINT)
@@ -402,7 +403,9 @@ fn records_that_topics_would_reject_are_skipped() {
          CREATE TABLE counts AS SELECT name, COUNT(*) AS n FROM orders GROUP BY name;
          CREATE STREAM short WITH (KAFKA_TOPIC='short') AS SELECT name FROM orders;",
     );
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("later");
+    let now = std::time::SystemTime::now()
+        .duration_since(std::time::UNIX_EPOCH)
+        .expect("the clock is after 1970");
     let now = now.as_millis();
     let tomorrow = now + 24 * 60 * 60 * 1000;
     let long = "x".repeat(400);

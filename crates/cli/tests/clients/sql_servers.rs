@@ -114,17 +114,18 @@ async fn share(
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_are_read_where_they_are_while_another_server_is_silent() {
     let node = Node::start();
-    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let (servers, own) = share(&node, &folders, &[]).await;
     for key in own[0].union(&own[1]) {
         for server in &servers {
             let query = format!("SELECT * FROM t WHERE k = '{key}';");
-            let found = keys(server, &query, "{}", WAIT_TIMEOUT).await.expect("answered");
+            let found =
+                keys(server, &query, "{}", WAIT_TIMEOUT).await.expect("the server responds");
             assert_eq!(found, BTreeSet::from([key.clone()]));
         }
     }
     // Some records are in partitions that this library's partitioner would not choose.
-    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
+    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
     for partition in 0..4 {
         let record = ProducerRecord {
             topic: "s".to_owned(),
@@ -133,20 +134,27 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
             value: Some("{\"V\": 1}".into()),
             ..ProducerRecord::default()
         };
-        producer.send(record).await.expect("taken").await.expect("written");
+        producer
+            .send(record)
+            .await
+            .expect("the record is queued")
+            .await
+            .expect("the write succeeds");
     }
     keys_until(&servers[0], "{}", |keys| keys.len() == KEYS + 4).await;
     for server in &servers {
         for partition in 0..4 {
             let query = format!("SELECT * FROM t WHERE k = 'stray{partition}';");
-            let found = keys(server, &query, "{}", WAIT_TIMEOUT).await.expect("answered");
+            let found =
+                keys(server, &query, "{}", WAIT_TIMEOUT).await.expect("the server responds");
             assert_eq!(found, BTreeSet::from([format!("stray{partition}")]));
         }
     }
     signal(&servers[1], "-STOP");
     for key in &own[0] {
         let query = format!("SELECT * FROM t WHERE k = '{key}';");
-        let found = keys(&servers[0], &query, "{}", AT_ONCE).await.expect("answered at once");
+        let found =
+            keys(&servers[0], &query, "{}", AT_ONCE).await.expect("the server responds in time");
         assert_eq!(found, BTreeSet::from([key.clone()]));
     }
     let missing = keys(&servers[0], "SELECT * FROM t;", "{}", WAIT_TIMEOUT).await;
@@ -157,7 +165,7 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
 #[tokio::test(flavor = "multi_thread")]
 async fn copies_are_read_if_the_server_with_the_partitions_is_silent() {
     let node = Node::start();
-    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let settings =
         ["ksql.streams.num.standby.replicas=1", "ksql.query.pull.enable.standby.reads=true"];
     let (servers, own) = share(&node, &folders, &settings).await;
@@ -166,9 +174,12 @@ async fn copies_are_read_if_the_server_with_the_partitions_is_silent() {
     signal(&servers[1], "-STOP");
     let key = own[1].first().expect("a key");
     let query = format!("SELECT * FROM t WHERE k = '{key}';");
-    let found = keys(&servers[0], &query, "{}", AT_ONCE).await.expect("answered at once");
+    let found =
+        keys(&servers[0], &query, "{}", AT_ONCE).await.expect("the server responds in time");
     assert_eq!(found, BTreeSet::from([key.clone()]));
-    let all = keys(&servers[0], "SELECT * FROM t;", "{}", AT_ONCE).await.expect("answered at once");
+    let all = keys(&servers[0], "SELECT * FROM t;", "{}", AT_ONCE)
+        .await
+        .expect("the server responds in time");
     assert_eq!(all.len(), KEYS);
     signal(&servers[1], "-CONT");
 }
@@ -176,7 +187,7 @@ async fn copies_are_read_if_the_server_with_the_partitions_is_silent() {
 #[tokio::test(flavor = "multi_thread")]
 async fn topics_that_go_with_a_table_do_not_come_back() {
     let node = Node::start();
-    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     // The queries buffer their output until they stop.
     let settings = [
         "ksql.streams.commit.interval.ms=600000",
@@ -188,9 +199,10 @@ async fn topics_that_go_with_a_table_do_not_come_back() {
     let begun = Instant::now();
     let is_own = |name: &str| name.contains("query_CTAS_T_");
     loop {
-        let (groups, _) = admin.list_groups(&Default::default()).await.expect("answered");
+        let (groups, _) =
+            admin.list_groups(&Default::default()).await.expect("the server responds");
         // The group is deleted once both servers have stopped the query, and its topics after that.
-        let topics = admin.list_topics(true).await.expect("answered");
+        let topics = admin.list_topics(true).await.expect("the server responds");
         if !groups.iter().any(|group| is_own(&group.group_id))
             && !topics.iter().any(|topic| is_own(&topic.name))
         {
@@ -199,7 +211,7 @@ async fn topics_that_go_with_a_table_do_not_come_back() {
         assert!(begun.elapsed() < WAIT_TIMEOUT, "not deleted: {groups:?} {topics:?}");
         std::thread::park_timeout(PAUSE);
     }
-    let topics = admin.list_topics(true).await.expect("answered").into_iter();
+    let topics = admin.list_topics(true).await.expect("the server responds").into_iter();
     let left: Vec<_> = topics.filter(|topic| topic.name == "T" || is_own(&topic.name)).collect();
     assert!(left.is_empty(), "{left:?}");
 }
@@ -208,7 +220,7 @@ async fn topics_that_go_with_a_table_do_not_come_back() {
 async fn inserted_rows_are_answered_in_their_order() {
     const ROWS: usize = 3000;
     let node = Node::start();
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let server = Server::start_with(&node, &state, &free_address(), &[]);
     server
         .run("CREATE STREAM s (v INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);");
@@ -217,7 +229,8 @@ async fn inserted_rows_are_answered_in_their_order() {
         _ => format!("{{\"v\": {row}}}\n"),
     });
     let body = std::iter::once("{\"target\": \"s\"}\n".to_owned()).chain(rows).collect();
-    let answer = post(&server, "/inserts-stream", body, WAIT_TIMEOUT).await.expect("answered");
+    let answer =
+        post(&server, "/inserts-stream", body, WAIT_TIMEOUT).await.expect("the server responds");
     let expected = |row: usize| match row % 100 {
         7 => format!("{{\"status\":\"error\",\"seq\":{row},"),
         _ => format!("{{\"status\":\"ok\",\"seq\":{row}}}"),

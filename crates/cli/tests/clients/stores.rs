@@ -46,8 +46,8 @@ impl Platform {
             worker: None,
             node: Node::start_with(&["group.min.session.timeout.ms=100"]),
             connectors: RefCell::default(),
-            folder: TempDir::new().expect("a temporary directory"),
-            runtime: Runtime::new().expect("a runtime"),
+            folder: TempDir::new().expect("temp dir is created"),
+            runtime: Runtime::new().expect("the runtime starts"),
         };
         topics.iter().for_each(|topic| platform.runtime.block_on(platform.node.create(topic, 1)));
         platform.start_worker();
@@ -89,9 +89,10 @@ impl Platform {
 
     pub fn send(&self, records: impl IntoIterator<Item = ProducerRecord>) {
         self.runtime.block_on(async {
-            let producer = Producer::new(ProducerConfig::new(&self.node.address)).expect("valid");
+            let producer = Producer::new(ProducerConfig::new(&self.node.address))
+                .expect("the config is valid");
             for record in records {
-                drop(producer.send(record).await.expect("taken"));
+                drop(producer.send(record).await.expect("the record is queued"));
             }
             producer.flush().await;
         });
@@ -106,15 +107,17 @@ impl Platform {
         self.runtime.block_on(async {
             let config = ConsumerConfig::new(&self.node.address, None);
             let config = ConsumerConfig { offset_reset: OffsetReset::Earliest, ..config };
-            let mut consumer = Consumer::new(config).expect("valid");
-            let partitions = consumer.partitions_of(topic).await.expect("answered");
-            consumer.assign(&partitions).await.expect("possible");
+            let mut consumer = Consumer::new(config).expect("the config is valid");
+            let partitions = consumer.partitions_of(topic).await.expect("the server responds");
+            consumer.assign(&partitions).await.expect("assign succeeds");
             let mut records = Vec::<ConsumerRecord>::new();
             let begun = Instant::now();
             while !is_complete(&records) {
                 let values: Vec<_> = records.iter().map(ConsumerRecord::value_str).collect();
                 assert!(begun.elapsed() < WAIT_TIMEOUT, "{topic} has only {values:?}");
-                records.extend(consumer.poll(Duration::from_millis(50)).await.expect("polled"));
+                records.extend(
+                    consumer.poll(Duration::from_millis(50)).await.expect("the poll succeeds"),
+                );
             }
             records
         })
@@ -148,7 +151,7 @@ pub fn until(mut text: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> 
         if holds(&text) {
             return text;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "the condition is never fulfilled: {text}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "timed out waiting for the condition: {text}");
         std::thread::park_timeout(Duration::from_millis(50));
     }
 }

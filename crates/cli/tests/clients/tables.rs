@@ -40,23 +40,24 @@ struct Lake {
 
 fn free_addresses<const COUNT: usize>() -> [String; COUNT] {
     let free = [(); COUNT].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-    free.map(|free| free.local_addr().expect("bound").to_string())
+    free.map(|free| free.local_addr().expect("the socket is bound").to_string())
 }
 
 impl Lake {
     /// Starts the node. `file` is the content of the `ottla.iceberg.config` file.
     fn start(catalog: String, settings: &[String], file: &str) -> Lake {
-        let folder = TempDir::new().expect("a temporary directory");
+        let folder = TempDir::new().expect("temp dir is created");
         let url = format!("file://{}/store", folder.path().display());
         let path = folder.path().join("c");
-        std::fs::write(&path, file).expect("written");
+        std::fs::write(&path, file).expect("the write succeeds");
         let own = [
             format!("ottla.remote.storage.url={url}"),
             format!("ottla.iceberg.listener={catalog}"),
             format!("ottla.iceberg.config={}", path.display()),
         ];
         let settings: Vec<&str> = own.iter().chain(settings).map(String::as_str).collect();
-        let store = StoreSettings::new(&url, Environment::default()).open().expect("a folder");
+        let store =
+            StoreSettings::new(&url, Environment::default()).open().expect("the store opens");
         Lake { node: Node::start_with(&settings), catalog, store, _folder: folder }
     }
 
@@ -70,14 +71,15 @@ impl Lake {
             .iter()
             .map(|&(key, value)| (key.to_owned(), AlterConfigOp::Set(value.to_owned())));
         let change = ConfigAlteration { resource, changes: changes.collect() };
-        let altered = self.node.admin().alter_configs(&[change], false).await.expect("answered");
-        altered[0].1.as_ref().expect("altered");
+        let altered =
+            self.node.admin().alter_configs(&[change], false).await.expect("the server responds");
+        altered[0].1.as_ref().expect("the change succeeds");
     }
 
     async fn log_start(&self, topic: &str) -> i64 {
         let query = [(TopicPartition::new(topic, 0), OffsetSpec::Earliest)];
         let found = self.node.admin().list_offsets(&query, IsolationLevel::default()).await;
-        found.expect("answered").remove(0).1.expect("an offset").offset
+        found.expect("the server responds").remove(0).1.expect("an offset").offset
     }
 
     /// Waits until retention has deleted the records before an offset.
@@ -98,9 +100,11 @@ impl Lake {
         if !login.is_empty() {
             request = request.header("Authorization", login);
         }
-        let request = request.body(Bytes::from(body.to_owned())).expect("valid");
-        let answer =
-            HttpClient::default().exchange(request, WAIT_TIMEOUT).await.expect("an answer");
+        let request = request.body(Bytes::from(body.to_owned())).expect("the input is valid");
+        let answer = HttpClient::default()
+            .exchange(request, WAIT_TIMEOUT)
+            .await
+            .expect("the server responds");
         (answer.status().as_u16(), serde_json::from_slice(answer.body()).unwrap_or_default())
     }
 
@@ -155,7 +159,7 @@ async fn a_table_follows_its_topic_through_a_kill_a_gap_new_partitions_and_a_new
     lake.node.start_again();
     lake.node.write("t", 0, 3..6).await;
     let deleted = lake.node.admin().delete_records(&[(TopicPartition::new("t", 0), 4)]).await;
-    assert_eq!(deleted.expect("answered")[0].1, Ok(4));
+    assert_eq!(deleted.expect("the server responds")[0].1, Ok(4));
     lake.set_mode("t", "raw").await;
     expected.push((0, 4, 5));
     lake.expect(&expected).await;
@@ -212,11 +216,13 @@ async fn records_that_wait_for_their_commit_are_committed_when_the_topic_is_dele
 
     // The records exceed the writer's memory, so an uncommitted data file shows that it has read
     // them.
-    let producer = Producer::new(ProducerConfig::new(&lake.node.address)).expect("valid");
+    let producer =
+        Producer::new(ProducerConfig::new(&lake.node.address)).expect("the config is valid");
     for _ in 0..8 {
         let value = vec![b'x'; 500_000];
-        let delivery = producer.send(ProducerRecord::new("t", value)).await.expect("taken");
-        delivery.await.expect("written");
+        let delivery =
+            producer.send(ProducerRecord::new("t", value)).await.expect("the record is queued");
+        delivery.await.expect("the write succeeds");
     }
     let begun = Instant::now();
     let mut ticks = tokio::time::interval(Duration::from_millis(50));
@@ -233,7 +239,7 @@ async fn records_wait_for_a_registry_that_is_away_and_unknown_schemas_make_bad_o
     let [catalog, registry] = free_addresses();
     let mut other = Node::start_with(&[&format!("ottla.registry.listener={registry}")]);
     let url = format!("http://{registry}");
-    let client = RegistryClient::new(RegistryClientConfig::new(&url)).expect("valid");
+    let client = RegistryClient::new(RegistryClientConfig::new(&url)).expect("the config is valid");
     let text = r#"{"type": "record", "name": "R", "fields": [{"name": "n", "type": "int"}]}"#;
     let id = client
         .register("t-value", &Schema::new(SchemaType::Avro, text), false)
@@ -243,12 +249,14 @@ async fn records_wait_for_a_registry_that_is_away_and_unknown_schemas_make_bad_o
 
     let lake = Lake::start(catalog, &[], &format!("schema.registry.url={url}"));
     lake.node.create("t", 1).await;
-    let producer = Producer::new(ProducerConfig::new(&lake.node.address)).expect("valid");
+    let producer =
+        Producer::new(ProducerConfig::new(&lake.node.address)).expect("the config is valid");
     // The datum is 3.
     let values = [id, id + 1].map(|id| [&[0][..], &id.to_be_bytes(), &[6]].concat());
     for value in values.clone() {
-        let delivery = producer.send(ProducerRecord::new("t", value)).await.expect("taken");
-        delivery.await.expect("written");
+        let delivery =
+            producer.send(ProducerRecord::new("t", value)).await.expect("the record is queued");
+        delivery.await.expect("the write succeeds");
     }
     // This listener detects the writer's request but never responds.
     let silent = tokio::net::TcpListener::bind(&registry).await.expect("a free port");
@@ -299,7 +307,7 @@ async fn users_of_the_cluster_see_the_tables_of_the_topics_that_they_may_read() 
         allow("ann", AclOperation::Read, "hers"),
         allow("ann", AclOperation::Write, "other"),
     ];
-    lake.node.admin().create_acls(&acls).await.expect("answered");
+    lake.node.admin().create_acls(&acls).await.expect("the server responds");
     let basic = |pair: &str| authorization(pair).to_str().expect("ASCII").to_owned();
     for topic in ["hers", "other"] {
         lake.node.create(topic, 1).await;
@@ -316,7 +324,7 @@ async fn users_of_the_cluster_see_the_tables_of_the_topics_that_they_may_read() 
     let granted = format!("Bearer {}", granted["access_token"].as_str().expect("a token"));
     let module = LoginModule::parse("M required unsecuredLoginStringClaim_sub=\"ann\";");
     let now_ms = lake.node.admin().cluster().now_ms();
-    let token = create_token(&module.expect("valid"), now_ms).expect("a token");
+    let token = create_token(&module.expect("the input is valid"), now_ms).expect("a token");
     for login in [basic("ann:a"), granted, format!("Bearer {token}")] {
         let (_, listed) = lake.ask(&format!("GET {TABLES}"), &login, "").await;
         assert_eq!(listed, json!({"identifiers": [{"namespace": ["topics"], "name": "hers"}]}));

@@ -30,8 +30,8 @@ impl Drop for Background {
 #[test]
 fn cluster_tools_output_equals_apaches() {
     let node = Node::start();
-    let folder = tempfile::tempdir().expect("a directory");
-    std::fs::write(folder.path().join("nothing.properties"), "").expect("written");
+    let folder = tempfile::tempdir().expect("temp dir is created");
+    std::fs::write(folder.path().join("nothing.properties"), "").expect("the write succeeds");
     let mut expected = EXPECTED.split("== ").skip(1);
     let mut stdin = String::new();
     let mut background = Vec::new();
@@ -41,7 +41,8 @@ fn cluster_tools_output_equals_apaches() {
             stdin = text.replace("\\n", "\n");
         } else if let Some(file) = line.strip_prefix("file ") {
             let (name, text) = file.split_once(": ").expect("name: text");
-            std::fs::write(folder.path().join(name), text.replace("\\n", "\n")).expect("written");
+            std::fs::write(folder.path().join(name), text.replace("\\n", "\n"))
+                .expect("the write succeeds");
         } else if let Some(tool) = line.strip_prefix("background ") {
             let mut tool = command(&node, tool, folder.path());
             let quiet = tool.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -86,8 +87,8 @@ fn run(mut command: Command, stdin: &str) -> Output {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the binary starts");
     // A tool that does not read its input may have exited already.
-    let _ = child.stdin.take().expect("piped").write_all(stdin.as_bytes());
-    child.wait_with_output().expect("it ends")
+    let _ = child.stdin.take().expect("stdio is piped").write_all(stdin.as_bytes());
+    child.wait_with_output().expect("the process exits")
 }
 
 /// Returns the exit code and output, normalizing values that vary between runs as `capture.py`
@@ -100,7 +101,7 @@ fn shown(output: &Output, node: &Node) -> String {
 
 fn plain(name: &str, bytes: &[u8], node: &Node) -> String {
     let (_, port) = node.address.rsplit_once(':').expect("an address");
-    let text = String::from_utf8(bytes.to_vec()).expect("text");
+    let text = String::from_utf8(bytes.to_vec()).expect("valid text");
     let mut text = text.replace(port, "PPPPP");
     for (pattern, replacement) in [
         ("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"),

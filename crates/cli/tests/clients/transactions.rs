@@ -19,7 +19,8 @@ const VERSIONS: [i16; 3] = [2, 1, 0];
 async fn set_transaction_version(node: &Node, level: i16) {
     let feature = "transaction.version".to_owned();
     let update = FeatureUpdate { feature, level, upgrade: FeatureUpgrade::SafeDowngrade };
-    let updated = node.admin().update_features(&[update], false).await.expect("answered");
+    let updated =
+        node.admin().update_features(&[update], false).await.expect("the server responds");
     for (feature, outcome) in updated {
         // The cluster starts at the first level, so that update changes nothing.
         if level < VERSIONS[0] {
@@ -33,16 +34,16 @@ fn config(node: &Node, id: &str) -> ProducerConfig {
 }
 
 async fn producer(config: ProducerConfig) -> Producer {
-    let producer = Producer::new(config).expect("valid");
+    let producer = Producer::new(config).expect("the config is valid");
     producer.init_transactions().await.expect("a producer id");
     producer
 }
 
 async fn send(producer: &Producer, topic: &str, values: std::ops::Range<u32>) {
     for value in values {
-        let partition = i32::try_from(value % 2).expect("small");
+        let partition = i32::try_from(value % 2).expect("the number is in range");
         let record = ProducerRecord::new(topic, value.to_string()).with_partition(partition);
-        drop(producer.send(record).await.expect("taken"));
+        drop(producer.send(record).await.expect("the record is queued"));
     }
 }
 
@@ -53,7 +54,7 @@ async fn wait_for_markers(node: &Node) {
     let admin = node.admin();
     let started = Instant::now();
     loop {
-        let pending = admin.list_transactions(&filter).await.expect("answered");
+        let pending = admin.list_transactions(&filter).await.expect("the server responds");
         if pending.iter().all(|(_, transactions)| transactions.is_empty()) {
             return;
         }
@@ -69,21 +70,20 @@ async fn stored(node: &Node, topic: &str, isolation: IsolationLevel) -> Vec<u32>
         isolation,
         ..ConsumerConfig::new(&node.address, None)
     };
-    let mut consumer = Consumer::new(config).expect("valid");
+    let mut consumer = Consumer::new(config).expect("the config is valid");
     let keys = [TopicPartition::new(topic, 0), TopicPartition::new(topic, 1)];
-    consumer.assign(&keys).await.expect("possible");
-    let ends = consumer.end_offsets(&keys).await.expect("answered");
+    consumer.assign(&keys).await.expect("assign succeeds");
+    let ends = consumer.end_offsets(&keys).await.expect("the server responds");
     let mut found = Vec::new();
     let since = Instant::now();
     for (key, end) in ends {
-        while consumer.position(&key).await.expect("known") < end {
+        while consumer.position(&key).await.expect("the lookup succeeds") < end {
             assert!(since.elapsed() < POLL, "{key} is not read up to {end}: {found:?}");
-            let records = consumer.poll(Duration::from_millis(50)).await.expect("readable");
-            found.extend(
-                records.iter().map(|record| {
-                    record.value_str().expect("text").parse::<u32>().expect("a number")
-                }),
-            );
+            let records =
+                consumer.poll(Duration::from_millis(50)).await.expect("the poll succeeds");
+            found.extend(records.iter().map(|record| {
+                record.value_str().expect("valid text").parse::<u32>().expect("a number")
+            }));
         }
     }
     found.sort_unstable();
@@ -91,8 +91,9 @@ async fn stored(node: &Node, topic: &str, isolation: IsolationLevel) -> Vec<u32>
 }
 
 async fn description(node: &Node, id: &str) -> TransactionDescription {
-    let described = node.admin().describe_transactions(&[id.to_owned()]).await.expect("answered");
-    described.into_iter().next().expect("one").1.expect("known")
+    let described =
+        node.admin().describe_transactions(&[id.to_owned()]).await.expect("the server responds");
+    described.into_iter().next().expect("the entry exists").1.expect("the lookup succeeds")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -106,19 +107,19 @@ async fn only_committed_records_are_read_committed() {
         let mut expected = Vec::new();
         for round in 0..6 {
             let values = round * 10..round * 10 + 7;
-            producer.begin_transaction().expect("possible");
+            producer.begin_transaction().expect("the transaction begins");
             send(&producer, &topic, values.clone()).await;
             if round % 3 == 1 {
                 producer.flush().await;
-                producer.abort_transaction().await.expect("aborted");
+                producer.abort_transaction().await.expect("the abort succeeds");
             } else {
-                producer.commit_transaction().await.expect("committed");
+                producer.commit_transaction().await.expect("the commit succeeds");
                 expected.extend(values);
             }
         }
         let epoch = description(&node, &topic).await.producer_epoch;
         assert_eq!(epoch > 0, version == 2, "{version}: each transaction has its epoch, or none");
-        producer.begin_transaction().expect("possible");
+        producer.begin_transaction().expect("the transaction begins");
         send(&producer, &topic, 100..103).await;
         producer.flush().await;
         let found = stored(&node, &topic, IsolationLevel::ReadCommitted).await;
@@ -126,7 +127,7 @@ async fn only_committed_records_are_read_committed() {
         let all = stored(&node, &topic, IsolationLevel::ReadUncommitted).await;
         assert_eq!(all.len(), 45, "transaction.version {version}");
 
-        producer.close(POLL).await.expect("closed");
+        producer.close(POLL).await.expect("close succeeds");
         let state = description(&node, &topic).await.state;
         assert!(state.ends_with("Abort"), "{version}: {state}");
     }
@@ -148,8 +149,8 @@ async fn offsets_are_committed_with_the_transaction() {
             auto_commit: None,
             ..ConsumerConfig::new(&node.address, Some(&group))
         };
-        let mut consumer = Consumer::new(config_of_consumer).expect("valid");
-        consumer.subscribe([&*source]).await.expect("possible");
+        let mut consumer = Consumer::new(config_of_consumer).expect("the config is valid");
+        consumer.subscribe([&*source]).await.expect("subscribe succeeds");
         assert_eq!(values(&read(&mut consumer, 5).await), [0, 1, 2, 3, 4]);
         let member = consumer.group_metadata().expect("a group");
         let key = TopicPartition::new(&*source, 0);
@@ -158,20 +159,20 @@ async fn offsets_are_committed_with_the_transaction() {
 
         let producer = producer(config(&node, &group)).await;
         for (offset, is_committed) in [(2, true), (4, false), (5, true)] {
-            producer.begin_transaction().expect("possible");
+            producer.begin_transaction().expect("the transaction begins");
             send(&producer, &target, 0..3).await;
             let sent = producer.send_offsets_to_transaction(&offsets(offset), &member).await;
             sent.expect("accepted");
             if is_committed {
-                producer.commit_transaction().await.expect("committed")
+                producer.commit_transaction().await.expect("the commit succeeds")
             } else {
-                producer.abort_transaction().await.expect("aborted")
+                producer.abort_transaction().await.expect("the abort succeeds")
             }
             // Unlike the admin client, the consumer waits for pending transactional offsets (KIP-447).
             let found: Vec<Option<i64>> = consumer
                 .committed(std::slice::from_ref(&key))
                 .await
-                .expect("answered")
+                .expect("the server responds")
                 .into_iter()
                 .map(|(_, committed)| Some(committed?.offset))
                 .collect();
@@ -179,16 +180,16 @@ async fn offsets_are_committed_with_the_transaction() {
             assert_eq!(found, [Some(expected)], "transaction.version {version}");
         }
 
-        producer.begin_transaction().expect("possible");
+        producer.begin_transaction().expect("the transaction begins");
         let stranger = GroupMetadata { generation: 99, ..member };
         let refused = producer.send_offsets_to_transaction(&offsets(3), &stranger).await;
         let error = refused.expect_err("another generation");
         assert!(matches!(error, Error::TransactionFailed { .. }), "{error:?}");
         assert_eq!(error.code(), Some(ErrorCode::IllegalGeneration));
         assert!(producer.commit_transaction().await.is_err());
-        producer.abort_transaction().await.expect("aborted");
-        producer.begin_transaction().expect("possible again");
-        consumer.close(POLL).await.expect("closed");
+        producer.abort_transaction().await.expect("the abort succeeds");
+        producer.begin_transaction().expect("the transaction begins");
+        consumer.close(POLL).await.expect("close succeeds");
     }
 }
 
@@ -199,7 +200,7 @@ async fn newer_producers_fence_older_ones() {
     for version in VERSIONS {
         set_transaction_version(&node, version).await;
         let older = producer(config(&node, "id")).await;
-        older.begin_transaction().expect("possible");
+        older.begin_transaction().expect("the transaction begins");
         send(&older, "t", 0..2).await;
         older.flush().await;
         let newer = producer(config(&node, "id")).await;
@@ -211,9 +212,9 @@ async fn newer_producers_fence_older_ones() {
             error.ends_with("has been fenced by another producer with the same transactionalId"),
             "{error}"
         );
-        newer.begin_transaction().expect("possible");
+        newer.begin_transaction().expect("the transaction begins");
         send(&newer, "t", 0..1).await;
-        newer.commit_transaction().await.expect("committed");
+        newer.commit_transaction().await.expect("the commit succeeds");
         assert!(older.close(POLL).await.is_ok());
     }
     assert_eq!(stored(&node, "t", IsolationLevel::ReadCommitted).await, [0, 0, 0]);
@@ -223,7 +224,7 @@ async fn newer_producers_fence_older_ones() {
 async fn timed_out(node: &Node, id: &str) -> Producer {
     let transaction_timeout = Duration::from_millis(100);
     let producer = producer(ProducerConfig { transaction_timeout, ..config(node, id) }).await;
-    producer.begin_transaction().expect("possible");
+    producer.begin_transaction().expect("the transaction begins");
     send(&producer, "t", 0..2).await;
     producer.flush().await;
     let since = Instant::now();
@@ -249,7 +250,8 @@ async fn transactions_that_time_out_can_not_be_committed() {
         assert!(matches!(error, Error::ProducerFailed { .. }), "{version}: {error:?}");
 
         let writes = timed_out(&node, &format!("writes{version}")).await;
-        let delivery = writes.send(ProducerRecord::new("t", "9")).await.expect("taken");
+        let delivery =
+            writes.send(ProducerRecord::new("t", "9")).await.expect("the record is queued");
         let error = delivery.await.expect_err("an old epoch");
         assert_eq!(error.code(), Some(ErrorCode::InvalidProducerEpoch), "{version}");
         let error = writes.commit_transaction().await.expect_err("a record is missing");
@@ -270,16 +272,16 @@ async fn failed_records_prevent_the_commit() {
     for version in VERSIONS {
         set_transaction_version(&node, version).await;
         let producer = producer(config(&node, "id")).await;
-        producer.begin_transaction().expect("possible");
+        producer.begin_transaction().expect("the transaction begins");
         send(&producer, "t", 0..2).await;
         let large = ProducerRecord::new("t", vec![0; 2 << 20]);
         assert!(producer.send(large).await.is_err());
         let error = producer.commit_transaction().await.expect_err("a record is missing");
         assert!(matches!(error, Error::TransactionFailed { .. }), "{version}: {error:?}");
-        producer.abort_transaction().await.expect("aborted");
-        producer.begin_transaction().expect("possible");
+        producer.abort_transaction().await.expect("the abort succeeds");
+        producer.begin_transaction().expect("the transaction begins");
         send(&producer, "t", 2..4).await;
-        producer.commit_transaction().await.expect("committed");
+        producer.commit_transaction().await.expect("the commit succeeds");
     }
     assert_eq!(stored(&node, "t", IsolationLevel::ReadCommitted).await, [2, 2, 2, 3, 3, 3]);
 }
@@ -292,7 +294,8 @@ async fn producer_perf_test_commits_transactions() {
                    --transaction-duration-ms 20";
     let mut command = ottla();
     command.arg("producer-perf-test").args(options.split_whitespace());
-    let output = command.args(["--bootstrap-server", &node.address]).output().expect("it ends");
+    let output =
+        command.args(["--bootstrap-server", &node.address]).output().expect("the process exits");
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && text.starts_with("500 records sent"), "{output:?}");
     let found = stored(&node, "t", IsolationLevel::ReadCommitted).await;

@@ -100,7 +100,7 @@ const MEMBER: &str = r"perf-consumer-(\d+)\)( *)";
 
 /// Compiles an ASCII-only pattern. Compilation is slow, so each pattern is compiled only once.
 fn pattern(text: &str) -> Regex {
-    RegexBuilder::new(text).unicode(false).build().expect("valid")
+    RegexBuilder::new(text).unicode(false).build().expect("the input is valid")
 }
 
 /// Replaces values that vary between runs with the placeholders used in the captured files.
@@ -168,7 +168,7 @@ impl Node {
         let mut controller = String::new();
         if has_controller {
             let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
-            controller = free.local_addr().expect("bound").to_string();
+            controller = free.local_addr().expect("the socket is bound").to_string();
             listeners.push_str(&format!(",CONTROLLER://{controller}"));
             add("controller.listener.names", "CONTROLLER".to_owned());
             add("controller.quorum.voters", format!("1@{controller}"));
@@ -180,7 +180,7 @@ impl Node {
         add("log.dirs", folder.join("data").display().to_string());
         let settings = settings.iter().map(|(key, value)| format!("{key}={value}"));
         let output = folder.join("output");
-        let file = File::create(&output).expect("a writable folder");
+        let file = File::create(&output).expect("the directory is writable");
         let child = Command::new(OTTLA)
             .arg("start")
             .args(settings.flat_map(|setting| ["--override".to_owned(), setting]))
@@ -216,15 +216,15 @@ impl Drop for Node {
 
 /// Runs every case of a file and reports all differences together.
 fn compare(file: &str) {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("temp dir is created");
     let directory = folder.path().join("work");
-    fs::create_dir(&directory).expect("a writable folder");
+    fs::create_dir(&directory).expect("the directory is writable");
     let shown = directory.display().to_string();
     for entry in fs::read_dir(golden()).expect("the folder of captured files").flatten() {
         let path = entry.path();
         if path.extension().is_some_and(|extension| extension == "properties") {
-            let text = fs::read_to_string(&path).expect("text").replace("DIR", &shown);
-            fs::write(directory.join(entry.file_name()), text).expect("written");
+            let text = fs::read_to_string(&path).expect("valid text").replace("DIR", &shown);
+            fs::write(directory.join(entry.file_name()), text).expect("the write succeeds");
         }
     }
     let certificates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tls/fixtures");
@@ -244,7 +244,8 @@ fn compare(file: &str) {
             node = Some(Node::start(folder.path(), settings(file, &shown), has_controller));
         }
         for (name, text) in &case.files {
-            fs::write(directory.join(name), text.replace("DIR", &shown)).expect("written");
+            fs::write(directory.join(name), text.replace("DIR", &shown))
+                .expect("the write succeeds");
         }
         let (address, controller) = node
             .as_ref()
@@ -253,7 +254,7 @@ fn compare(file: &str) {
         let line = case.line.replace("HMAC", &secret).replace("DIR", &shown);
         let line = line.replace("BROKER", &address).replace("CONTROLLER", &controller);
         let input = directory.join("input");
-        fs::write(&input, &case.given).expect("written");
+        fs::write(&input, &case.given).expect("the write succeeds");
         let ended = Command::new(OTTLA)
             .args(words(&line))
             .env("OTTLA_TOOLS", "apache")

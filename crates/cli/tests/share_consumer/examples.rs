@@ -17,8 +17,10 @@ mod workers;
 #[tokio::test]
 async fn pool_of_workers_does_each_job_once() {
     let node = start_node().await;
-    let mut done =
-        timeout(WAIT_TIMEOUT, workers::run(&node.address)).await.expect("in time").expect("done");
+    let mut done = timeout(WAIT_TIMEOUT, workers::run(&node.address))
+        .await
+        .expect("no timeout")
+        .expect("the call succeeds");
     assert_eq!(done.len(), workers::JOBS);
     done.sort();
     done.dedup();
@@ -28,8 +30,10 @@ async fn pool_of_workers_does_each_job_once() {
 #[tokio::test]
 async fn jobs_that_fail_for_good_become_dead_letters() {
     let node = start_node().await;
-    let mut letters =
-        timeout(WAIT_TIMEOUT, retries::run(&node.address)).await.expect("in time").expect("done");
+    let mut letters = timeout(WAIT_TIMEOUT, retries::run(&node.address))
+        .await
+        .expect("no timeout")
+        .expect("the call succeeds");
     letters.sort();
     assert_eq!(letters, ["eve@down.example", "no address"]);
 }
@@ -37,7 +41,9 @@ async fn jobs_that_fail_for_good_become_dead_letters() {
 #[tokio::test]
 async fn steps_of_each_key_are_done_in_order() {
     let node = start_node().await;
-    let done =
-        timeout(WAIT_TIMEOUT, order::run(&node.address)).await.expect("in time").expect("done");
+    let done = timeout(WAIT_TIMEOUT, order::run(&node.address))
+        .await
+        .expect("no timeout")
+        .expect("the call succeeds");
     assert_eq!(done.into_values().collect::<Vec<_>>(), [order::STEPS; order::ORDERS]);
 }

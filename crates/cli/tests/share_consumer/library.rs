@@ -23,14 +23,14 @@ fn explicit(node: &Node) -> ShareConsumerConfig {
 }
 
 async fn subscribed(config: ShareConsumerConfig) -> ShareConsumer {
-    let mut consumer = ShareConsumer::new(config).expect("valid");
+    let mut consumer = ShareConsumer::new(config).expect("the config is valid");
     consumer.subscribe([TOPIC]).await.expect("a valid name");
     consumer
 }
 
 /// Polls the next records and asserts their offsets and delivery counts.
 async fn poll(consumer: &mut ShareConsumer, expected: &[(i64, i16)]) -> Vec<ShareRecord> {
-    let records = consumer.poll(WAIT_TIMEOUT).await.expect("records");
+    let records = consumer.poll(WAIT_TIMEOUT).await.expect("the poll succeeds");
     let found: Vec<_> =
         records.iter().map(|record| (record.offset, record.delivery_count)).collect();
     assert_eq!(found, expected);
@@ -39,7 +39,8 @@ async fn poll(consumer: &mut ShareConsumer, expected: &[(i64, i16)]) -> Vec<Shar
 
 /// Commits, and returns the result for the only partition.
 async fn commit(consumer: &mut ShareConsumer) -> Result<(), Error> {
-    let [(partition, result)]: [_; 1] = consumer.commit_sync().await.try_into().expect("one");
+    let [(partition, result)]: [_; 1] =
+        consumer.commit_sync().await.try_into().expect("the entry exists");
     assert_eq!(&*partition.topic, TOPIC);
     result
 }
@@ -56,9 +57,9 @@ async fn implicit_poll_accepts_the_records_before_and_close_releases_the_last() 
     assert_eq!(refusal.to_string(), "Implicit acknowledgement of delivery is being used.");
     node.write(TOPIC, 0, 2..3).await;
     poll(&mut consumer, &[(2, 1)]).await;
-    consumer.close(WAIT_TIMEOUT).await.expect("closed");
+    consumer.close(WAIT_TIMEOUT).await.expect("close succeeds");
     let described =
-        node.admin().describe_share_groups(&[GROUP.to_owned()]).await.expect("answered");
+        node.admin().describe_share_groups(&[GROUP.to_owned()]).await.expect("the server responds");
     assert!(described[0].1.as_ref().expect("a group").members.is_empty());
 
     let mut consumer = subscribed(implicit(&node)).await;
@@ -76,20 +77,20 @@ async fn explicit_decisions_take_effect_and_reach_the_callback() {
         sender.send(commit.result.map(|()| commit.offsets).expect("stored")).expect("heard");
     });
     let records = poll(&mut consumer, &[(0, 1), (1, 1), (2, 1), (3, 1)]).await;
-    consumer.acknowledge(&records[1], Reject).expect("held");
+    consumer.acknowledge(&records[1], Reject).expect("the record is acquired");
     commit(&mut consumer).await.expect("stored");
     let refusal = consumer.acknowledge(&records[1], Accept).expect_err("committed");
     assert_eq!(refusal.to_string(), "The record cannot be acknowledged.");
     let refusal = consumer.poll(WAIT_TIMEOUT).await.expect_err("three are undecided");
     assert!(refusal.to_string().starts_with("All records must be acknowledged"), "{refusal}");
     for (offset, kind) in [(0, Renew), (0, Accept), (2, Release), (3, Renew)] {
-        consumer.acknowledge(&records[offset], kind).expect("held");
+        consumer.acknowledge(&records[offset], kind).expect("the record is acquired");
     }
     poll(&mut consumer, &[(3, 1)]).await;
-    consumer.acknowledge(&records[3], Accept).expect("held again");
+    consumer.acknowledge(&records[3], Accept).expect("the record is acquired");
     let released = poll(&mut consumer, &[(2, 2)]).await;
-    consumer.acknowledge(&released[0], Accept).expect("held");
-    consumer.close(WAIT_TIMEOUT).await.expect("closed");
+    consumer.acknowledge(&released[0], Accept).expect("the record is acquired");
+    consumer.close(WAIT_TIMEOUT).await.expect("close succeeds");
     await_lag(&node, 0).await;
     let expected: [&[_]; 4] =
         [&[(1, Reject)], &[(0, Accept), (2, Release), (3, Renew)], &[(3, Accept)], &[(2, Accept)]];
@@ -101,14 +102,19 @@ async fn record_limit_splits_batches_and_markers_of_transactions_are_passed() {
     let node = start_with_records(0).await;
     let transactional_id = Some("writer".to_owned());
     let config = ProducerConfig { transactional_id, ..ProducerConfig::new(&node.address) };
-    let producer = Producer::new(config).expect("valid");
+    let producer = Producer::new(config).expect("the config is valid");
     producer.init_transactions().await.expect("a producer id");
     for _ in 0..2 {
         producer.begin_transaction().expect("ready");
         for _ in 0..3 {
-            drop(producer.send(ProducerRecord::new(TOPIC, "job")).await.expect("taken"));
+            drop(
+                producer
+                    .send(ProducerRecord::new(TOPIC, "job"))
+                    .await
+                    .expect("the record is queued"),
+            );
         }
-        producer.commit_transaction().await.expect("committed");
+        producer.commit_transaction().await.expect("the commit succeeds");
     }
     let acquire_mode = AcquireMode::RecordLimit;
     let poll_records_max = 2;
@@ -117,7 +123,7 @@ async fn record_limit_splits_batches_and_markers_of_transactions_are_passed() {
     let mut offsets = Vec::new();
     let reading = async {
         loop {
-            let records = consumer.poll(WAIT_TIMEOUT).await.expect("records");
+            let records = consumer.poll(WAIT_TIMEOUT).await.expect("the poll succeeds");
             assert!(records.len() <= 2, "{records:?}");
             offsets.extend(records.iter().map(|record| record.offset));
         }
@@ -146,16 +152,16 @@ async fn killed_broker_delivers_again_only_what_was_not_committed() {
     let mut node = start_with_records(2).await;
     let mut consumer = subscribed(explicit(&node)).await;
     let records = poll(&mut consumer, &[(0, 1), (1, 1)]).await;
-    consumer.acknowledge(&records[0], Accept).expect("held");
+    consumer.acknowledge(&records[0], Accept).expect("the record is acquired");
     commit(&mut consumer).await.expect("stored");
     node.stop();
     node.start_again();
-    consumer.acknowledge(&records[1], Accept).expect("held");
+    consumer.acknowledge(&records[1], Accept).expect("the record is acquired");
     let lost = commit(&mut consumer).await.expect_err("the session is gone");
     assert!(lost.is_retriable(), "{lost}");
-    let again = consumer.poll(WAIT_TIMEOUT).await.expect("records");
+    let again = consumer.poll(WAIT_TIMEOUT).await.expect("the poll succeeds");
     assert_eq!(again.iter().map(|record| record.offset).collect::<Vec<_>>(), [1]);
-    consumer.acknowledge(&again[0], Accept).expect("held");
+    consumer.acknowledge(&again[0], Accept).expect("the record is acquired");
     commit(&mut consumer).await.expect("stored");
     await_lag(&node, 0).await;
 }
@@ -175,15 +181,15 @@ async fn unsubscribing_releases_records_and_another_subscription_follows() {
         consumer.subscribe([topic]).await.expect("a valid name");
         let records = poll(&mut consumer, &[expected]).await;
         assert_eq!(&*records[0].topic, topic);
-        consumer.acknowledge(&records[0], Accept).expect("held");
+        consumer.acknowledge(&records[0], Accept).expect("the record is acquired");
     }
 }
 
 #[tokio::test]
 async fn group_of_another_type_is_refused_by_the_poll() {
     let node = start_with_records(0).await;
-    let mut member =
-        Consumer::new(ConsumerConfig::new(&node.address, Some("readers"))).expect("valid");
+    let mut member = Consumer::new(ConsumerConfig::new(&node.address, Some("readers")))
+        .expect("the config is valid");
     member.subscribe([TOPIC]).await.expect("a valid name");
     let started = Instant::now();
     while member.assignment().is_empty() {

@@ -26,10 +26,10 @@ pub async fn start_node() -> Node {
     ]);
     let admin = node.admin();
     let feature = "share.version".to_owned();
-    let finalized = admin.describe_features(None).await.expect("answered").finalized;
+    let finalized = admin.describe_features(None).await.expect("the server responds").finalized;
     if !finalized.iter().any(|(name, levels)| *name == feature && levels.max > 0) {
         let update = FeatureUpdate { feature, level: 1, upgrade: FeatureUpgrade::Upgrade };
-        let updated = admin.update_features(&[update], false).await.expect("answered");
+        let updated = admin.update_features(&[update], false).await.expect("the server responds");
         updated[0].1.clone().expect("a level that the node supports");
     }
     node
@@ -50,7 +50,7 @@ pub async fn configure(node: &Node, key: &str, value: &str) {
     let changes = vec![(key.to_owned(), AlterConfigOp::Set(value.to_owned()))];
     let admin = node.admin();
     let altered = admin.alter_configs(&[ConfigAlteration { resource, changes }], false).await;
-    altered.expect("answered")[0].1.clone().expect("a valid setting");
+    altered.expect("the server responds")[0].1.clone().expect("a valid setting");
 }
 
 /// Waits until the group's persisted lag equals `lag`.
@@ -58,7 +58,8 @@ pub async fn await_lag(node: &Node, lag: i64) {
     let admin = node.admin();
     let started = Instant::now();
     loop {
-        let listed = admin.list_share_group_offsets(GROUP, None).await.expect("answered");
+        let listed =
+            admin.list_share_group_offsets(GROUP, None).await.expect("the server responds");
         let own = listed.into_iter().find(|(key, _)| &*key.topic == TOPIC);
         let found = own.and_then(|(_, found)| found.ok()??.lag);
         if found == Some(lag) {

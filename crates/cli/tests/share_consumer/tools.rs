@@ -16,7 +16,7 @@ fn run(node: &Node, line: &str) -> (String, String) {
     command.args(["--bootstrap-server", &node.address, "--topic", TOPIC]);
     let done = command.output().expect("the binary starts");
     assert!(done.status.success(), "{line}: {done:?}");
-    let times = Regex::new(r"[0-9]{13}|[0-9-]{10} [0-9:,]{12}").expect("valid");
+    let times = Regex::new(r"[0-9]{13}|[0-9-]{10} [0-9:,]{12}").expect("the regex is valid");
     let text = |bytes| times.replace_all(&String::from_utf8_lossy(bytes), "TIME").into_owned();
     (text(&done.stdout), text(&done.stderr))
 }
@@ -53,7 +53,7 @@ Share consumer 1 having client id perf-share-consumer-client-1 consumption metri
 Share consumer 2 having client id perf-share-consumer-client-2 consumption metrics- TIME, TIME, .*
 TIME, TIME, 0.0028, [0-9.]+, [0-9.]+, 1000, [0-9]+
 $";
-    assert!(Regex::new(expected).expect("valid").is_match(&out), "{out}");
+    assert!(Regex::new(expected).expect("the regex is valid").is_match(&out), "{out}");
     await_lag(&node, 0).await;
 }
 

@@ -106,13 +106,13 @@ impl Symbols {
                 None => self.symbol(field, number.to_string()),
             };
         }
-        match is_now(number) {
-            true => Tree::Text("<now>".to_owned()),
-            false if EXPIRING.contains(&name) && number > 0 => {
-                let hours = (number - now_ms() + HOUR_MS / 2).div_euclid(HOUR_MS);
-                Tree::Text(format!("<in {hours} hours>"))
-            }
-            false => Tree::Integer(number),
+        if is_now(number) {
+            Tree::Text("<now>".to_owned())
+        } else if EXPIRING.contains(&name) && number > 0 {
+            let hours = (number - now_ms() + HOUR_MS / 2).div_euclid(HOUR_MS);
+            Tree::Text(format!("<in {hours} hours>"))
+        } else {
+            Tree::Integer(number)
         }
     }
 

@@ -109,14 +109,14 @@ pub fn continue_queries(depot: &mut Depot, expected_inventory: &str) {
     AFTER.write(depot);
     ALL.wait_for_results(depot);
     assert_eq!(inventory(depot), expected_inventory);
-    let queries = depot.sql.run("SHOW QUERIES;").expect("answered");
+    let queries = depot.sql.run("SHOW QUERIES;").expect("the server responds");
     for (sink, _) in CORRECT {
         let line = line_of(&queries, sink);
         assert!(line.contains("RUNNING") && !line.contains("ERROR"), "{line}");
     }
     for (sink, _) in MISPARTITIONED {
         until_true(&format!("the query of {sink} is flagged"), || {
-            let queries = depot.sql.run("SHOW QUERIES;").expect("answered");
+            let queries = depot.sql.run("SHOW QUERIES;").expect("the server responds");
             line_of(&queries, sink).contains("misses matches")
         });
         depot.sql.run(&format!("DESCRIBE {sink};")).expect("the sink is known");
@@ -130,7 +130,7 @@ pub fn continue_queries(depot: &mut Depot, expected_inventory: &str) {
 
 /// The id of each correct query, and its internal topics.
 fn inventory(depot: &Depot) -> String {
-    let queries = depot.sql.run("SHOW QUERIES;").expect("answered");
+    let queries = depot.sql.run("SHOW QUERIES;").expect("the server responds");
     let topics = tool(&depot.setup, "topics --list");
     let mut lines = Vec::new();
     for (sink, _) in CORRECT {

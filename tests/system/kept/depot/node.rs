@@ -64,7 +64,7 @@ impl Depot {
         );
         let address = SocketAddrV4::new(*setup.address().ip(), 8088);
         let sql = Part::sql(&setup.folder().join("sql"), address, &settings);
-        Depot { sql, node, setup, runtime: Runtime::new().expect("a runtime") }
+        Depot { sql, node, setup, runtime: Runtime::new().expect("the runtime starts") }
     }
 
     pub fn client(&self) -> Client {

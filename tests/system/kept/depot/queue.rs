@@ -35,7 +35,7 @@ pub fn begin(depot: &Depot) -> ShareConsumer {
     tool(&depot.setup, &format!("configs --group {GROUP} --alter --add-config {earliest}"));
     let mut member = member(depot);
     let records = until("the jobs are delivered", || {
-        let records = depot.runtime.block_on(member.poll(POLL_TIMEOUT)).expect("records");
+        let records = depot.runtime.block_on(member.poll(POLL_TIMEOUT)).expect("the poll succeeds");
         (!records.is_empty()).then_some(records)
     });
     assert_eq!(records.len(), ACKNOWLEDGEMENTS.len());
@@ -56,7 +56,8 @@ pub fn continue_group(depot: &Depot) {
     let mut member = member(depot);
     let mut delivery_counts = BTreeMap::new();
     until("the new job is delivered", || {
-        for record in depot.runtime.block_on(member.poll(POLL_TIMEOUT)).expect("records") {
+        for record in depot.runtime.block_on(member.poll(POLL_TIMEOUT)).expect("the poll succeeds")
+        {
             delivery_counts.insert(record.offset, record.delivery_count);
             member
                 .acknowledge(&record, AcknowledgeType::Accept)
@@ -66,7 +67,7 @@ pub fn continue_group(depot: &Depot) {
     });
     assert_eq!(delivery_counts.keys().copied().collect::<Vec<_>>(), [2, 3, 5, 7, 8]);
     assert_eq!(delivery_counts[&3], 2, "the released record keeps its delivery count");
-    depot.runtime.block_on(member.close(POLL_TIMEOUT * 100)).expect("closed");
+    depot.runtime.block_on(member.close(POLL_TIMEOUT * 100)).expect("close succeeds");
 }
 
 fn member(depot: &Depot) -> ShareConsumer {
@@ -74,7 +75,8 @@ fn member(depot: &Depot) -> ShareConsumer {
     let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let config = ShareConsumerConfig::from_pairs(depot.client_settings().into_iter().chain(own));
     depot.runtime.block_on(async {
-        let mut member = ShareConsumer::new(config.expect("good properties")).expect("a consumer");
+        let mut member =
+            ShareConsumer::new(config.expect("the config is valid")).expect("a consumer");
         member.subscribe([TOPIC]).await.expect("subscribed");
         member
     })

@@ -14,7 +14,7 @@ pub fn add_column(company: &mut Company) {
 /// Creates a topic that matches the application's subscription pattern.
 pub fn add_topic(company: &mut Company) {
     let name = company.new_name("visits");
-    company.cluster.client(1).create_replicated(&name, (3, 3), &[]);
+    company.cluster.client(1).create_replicated(&name, 3, 3, &[]);
     company.change_input(|writer| writer.visited.push(name));
 }
 
@@ -22,7 +22,7 @@ pub fn add_topic(company: &mut Company) {
 pub fn add_partitions(company: &mut Company, random: &mut Random) {
     let topic = ["clicks", "named", "lines"][random.below(3)];
     let known = |partition| company.cluster.partition(topic, partition);
-    let new = (0..).find(|partition| known(*partition).is_none()).expect("it ends");
+    let new = (0..).find(|partition| known(*partition).is_none()).expect("the process exits");
     let wanted = (new + 1).to_string();
     company.cluster.tool("topics", &["--alter", "--topic", topic, "--partitions", &wanted]);
     until("the partition has a leader", || (known(new)?.leader_id > 0).then_some(()));

@@ -19,7 +19,7 @@ pub fn fill(company: &mut Company) {
             (0..3).filter_map(|partition| company.cluster.partition("orders", partition));
         partitions.into_iter().any(|known| !known.isr_nodes.contains(&DISK_NODE)).then_some(())
     });
-    fs::remove_file(ballast).expect("removed");
+    fs::remove_file(ballast).expect("the removal succeeds");
     nodes::all_in_sync(company);
 }
 
@@ -46,7 +46,7 @@ fn come_back_empty(company: &mut Company, id: i32) {
                 let path = entry.expect("an entry").path();
                 let removed =
                     if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
-                removed.expect("removed");
+                removed.expect("the removal succeeds");
             }
             cluster::format(company.cluster.setup(id), &["--no-initial-controllers"]);
         }

@@ -5,7 +5,7 @@ use crate::life::company::Company;
 
 /// Returns the ID of a random node.
 pub fn any(random: &mut Random) -> i32 {
-    i32::try_from(1 + random.below(3)).expect("a small number")
+    i32::try_from(1 + random.below(3)).expect("the number is in range")
 }
 
 pub fn kill(company: &mut Company, random: &mut Random) {

@@ -71,23 +71,25 @@ fn comparable(name: &str, json: Json) -> Json {
 /// Sends the requests in a file, and compares the responses with the Apache worker's.
 fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
     let directory = folder.display().to_string();
-    let Json::Array(cases) = Json::parse(cases).expect("JSON") else { panic!("a list") };
+    let Json::Array(cases) = Json::parse(cases).expect("valid JSON") else { panic!("a list") };
     let mut differences = Vec::new();
     for case in &cases {
         let text = |name: &str| case.get(name).and_then(Json::as_str);
-        let method = text("method").expect("text");
-        let path = text("path").expect("text");
+        let method = text("method").expect("valid text");
+        let path = text("path").expect("valid text");
         let body = text("body").map(|body| body.replace("@DIR@", &directory));
         let headers = match case.get("headers") {
             Some(Json::Object(headers)) => {
                 let pair = |(name, value): &(String, Json)| {
-                    (name.clone(), value.as_str().expect("text").to_owned())
+                    (name.clone(), value.as_str().expect("valid text").to_owned())
                 };
                 headers.iter().map(pair).collect()
             }
             _ => Vec::new(),
         };
-        let send = || worker.try_send(method, path, body.as_deref(), &headers).expect("an answer");
+        let send = || {
+            worker.try_send(method, path, body.as_deref(), &headers).expect("the server responds")
+        };
         let answer = match text("wait") {
             None => send(),
             Some(wanted) => wait(|| {
@@ -148,8 +150,8 @@ fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
 }
 
 fn folder() -> TempDir {
-    let folder = TempDir::new().expect("a temporary directory");
-    std::fs::write(folder.path().join("in.txt"), "one\ntwo\nthree\n").expect("written");
+    let folder = TempDir::new().expect("temp dir is created");
+    std::fs::write(folder.path().join("in.txt"), "one\ntwo\nthree\n").expect("the write succeeds");
     folder
 }
 

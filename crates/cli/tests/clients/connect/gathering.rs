@@ -43,7 +43,7 @@ impl Gathering {
             let texts: Vec<_> = texts.drain(..due(texts.len())).collect();
             self.written.extend(texts.last().map(|(_, next)| (key.clone(), *next)));
             let texts = texts.into_iter().map(|(text, _)| text);
-            self.target.written.lock().expect("no panic").extend(texts);
+            self.target.written.lock().expect("no thread panicked").extend(texts);
         }
     }
 }
@@ -62,7 +62,7 @@ impl SinkConnector for Target {
 
 impl SinkTask for Gathering {
     fn put<'a>(&'a mut self, _: &'a [ConnectRecord]) -> BoxFuture<'a, Result<(), ConnectError>> {
-        unreachable!("the worker tells the places, too")
+        unreachable!("the worker calls put_from instead")
     }
 
     fn put_from<'a>(
@@ -73,7 +73,7 @@ impl SinkTask for Gathering {
         for (record, place) in records.iter().zip(places) {
             assert_eq!(record.topic, "renamed");
             let key = SinkPartition { topic: Arc::clone(&place.topic), partition: place.partition };
-            let texts = self.gathered.get_mut(&key).expect("the partition was given before");
+            let texts = self.gathered.get_mut(&key).expect("the partition is assigned");
             texts.push((record.value.value.to_string(), place.offset + 1));
         }
         self.write(|len| len - len % TOGETHER);
@@ -109,29 +109,35 @@ impl SinkTask for Gathering {
 #[test]
 fn gathered_records_are_committed_once_they_are_written() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let folder = TempDir::new().expect("temp dir is created");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let target = Target::default();
     let start = || {
         let plugins = Plugins::default().with_sink(target.clone());
         let worker = runtime.block_on(own_worker(&node, folder.path(), plugins));
         let config = r#"{"connector.class":"com.acme.GatheringConnector","topics":"t","transforms":"r","transforms.r.type":"RegexRouter","transforms.r.regex":".*","transforms.r.replacement":"renamed"}"#;
         let answer = ask(worker.address(), "PUT", "/connectors/g/config", Some(config), &[]);
-        assert_eq!(answer.expect("an answer").status, 201);
+        assert_eq!(answer.expect("the server responds").status, 201);
         worker
     };
     let send = |numbers: std::ops::Range<i32>| {
         runtime.block_on(async {
-            let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
+            let producer =
+                Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
             for number in numbers {
                 let record = ProducerRecord::new("t", number.to_string());
-                producer.send(record).await.expect("taken").await.expect("written");
+                producer
+                    .send(record)
+                    .await
+                    .expect("the record is queued")
+                    .await
+                    .expect("the write succeeds");
             }
         });
     };
     let written_to = |end: i32| {
         let expected: Vec<String> = (0..end).map(|number| number.to_string()).collect();
-        wait(|| (*target.written.lock().expect("no panic") == expected).then_some(()));
+        wait(|| (*target.written.lock().expect("no thread panicked") == expected).then_some(()));
     };
     send(0..5);
     let worker = start();

@@ -21,15 +21,18 @@ pub async fn committed(node: &Node, topic: &str) -> Vec<String> {
         isolation: IsolationLevel::ReadCommitted,
         ..ConsumerConfig::new(&node.address, None)
     };
-    let mut consumer = Consumer::new(config).expect("valid");
-    let keys = consumer.partitions_of(topic).await.expect("answered");
-    consumer.assign(&keys).await.expect("possible");
+    let mut consumer = Consumer::new(config).expect("the config is valid");
+    let keys = consumer.partitions_of(topic).await.expect("the server responds");
+    consumer.assign(&keys).await.expect("assign succeeds");
     let mut found = Vec::new();
-    for (key, end) in consumer.end_offsets(&keys).await.expect("answered") {
-        while consumer.position(&key).await.expect("known") < end {
-            let records = consumer.poll(Duration::from_millis(50)).await.expect("readable");
+    for (key, end) in consumer.end_offsets(&keys).await.expect("the server responds") {
+        while consumer.position(&key).await.expect("the lookup succeeds") < end {
+            let records =
+                consumer.poll(Duration::from_millis(50)).await.expect("the poll succeeds");
             let with_value = records.iter().filter(|record| record.value.is_some());
-            found.extend(with_value.map(|record| record.value_str().expect("text").to_owned()));
+            found.extend(
+                with_value.map(|record| record.value_str().expect("valid text").to_owned()),
+            );
         }
     }
     found.sort_unstable();
@@ -39,10 +42,10 @@ pub async fn committed(node: &Node, topic: &str) -> Vec<String> {
 #[test]
 fn committed_lines_arrive_once_across_crashes() {
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let folder = TempDir::new().expect("a temporary directory");
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let folder = TempDir::new().expect("temp dir is created");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let input = folder.path().join("in");
-    std::fs::create_dir(&input).expect("created");
+    std::fs::create_dir(&input).expect("creation succeeds");
     let mut expected = Vec::new();
     let mut append = |round: usize| {
         for file in ["a.log", "b.log", "c.log"] {
@@ -50,7 +53,7 @@ fn committed_lines_arrive_once_across_crashes() {
             let mut file = OpenOptions::new().create(true).append(true).open(path).expect("open");
             for number in 0..LINES_PER_ROUND {
                 let line = format!("{round} {number:03} {}", expected.len());
-                writeln!(file, "{line}").expect("written");
+                writeln!(file, "{line}").expect("the write succeeds");
                 expected.push(line);
             }
         }
@@ -110,19 +113,19 @@ async fn leave_open(node: &Node, id: &str, topic: &str) -> Producer {
         transactional_id: Some(id.to_owned()),
         ..ProducerConfig::new(&node.address)
     };
-    let producer = Producer::new(config).expect("valid");
-    producer.init_transactions().await.expect("possible");
-    producer.begin_transaction().expect("possible");
+    let producer = Producer::new(config).expect("the config is valid");
+    producer.init_transactions().await.expect("the producer initializes");
+    producer.begin_transaction().expect("the transaction begins");
     let record = ProducerRecord::new(topic, "left").with_key("behind");
-    producer.send(record).await.expect("taken").await.expect("written");
+    producer.send(record).await.expect("the record is queued").await.expect("the write succeeds");
     producer
 }
 
 #[test]
 fn workers_start_despite_open_transactions_of_a_dead_worker() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let folder = TempDir::new().expect("temp dir is created");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let once = ["exactly.once.source.support=enabled"];
     Worker::join(&node, folder.path(), "first", &once).stop();
     let _left = runtime.block_on(async {
@@ -132,7 +135,7 @@ fn workers_start_despite_open_transactions_of_a_dead_worker() {
     // The coordinator would not abort these transactions for a minute.
     let worker = Worker::join(&node, folder.path(), "second", &once);
     let input = folder.path().join("in.txt");
-    std::fs::write(&input, "one\ntwo\n").expect("written");
+    std::fs::write(&input, "one\ntwo\n").expect("the write succeeds");
     let config = format!(
         r#"{{"connector.class":"FileStreamSource","file":"{}","topic":"lines"}}"#,
         input.display()
@@ -146,9 +149,9 @@ fn workers_start_despite_open_transactions_of_a_dead_worker() {
     // leader could not have accepted.
     let ends = runtime.block_on(async {
         let config = ConsumerConfig::new(&node.address, None);
-        let mut consumer = Consumer::new(config).expect("valid");
-        let keys = consumer.partitions_of("connect-offsets").await.expect("answered");
-        consumer.end_offsets(&keys).await.expect("answered")
+        let mut consumer = Consumer::new(config).expect("the config is valid");
+        let keys = consumer.partitions_of("connect-offsets").await.expect("the server responds");
+        consumer.end_offsets(&keys).await.expect("the server responds")
     });
     assert!(!ends.is_empty() && ends.iter().all(|(_, end)| *end > 0), "{ends:?}");
     worker.stop();
@@ -157,7 +160,7 @@ fn workers_start_despite_open_transactions_of_a_dead_worker() {
 #[test]
 fn only_workers_with_support_take_sources_that_require_it() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::join(&node, folder.path(), "worker", &[]);
     let config = r#"{"connector.class":"FileStreamSource","file":"/dev/null","topic":"t","exactly.once.support":"required"}"#;
     let (status, answer) = worker.send("PUT", "/connectors/x/config", Some(config));

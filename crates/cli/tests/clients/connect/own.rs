@@ -68,5 +68,5 @@ pub async fn own_worker(node: &Node, folder: &Path, plugins: Plugins) -> ottla_c
     let properties = properties.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let worker =
         ottla_connect::Worker::start(Mode::Standalone, &properties, plugins, Box::new(NoLoggers));
-    worker.await.expect("started")
+    worker.await.expect("startup succeeds")
 }

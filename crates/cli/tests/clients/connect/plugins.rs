@@ -55,12 +55,12 @@ fn read(path: &Path) -> String {
 #[test]
 fn a_connector_can_be_a_program() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let programs = folder.path().join("plugins");
-    std::fs::create_dir(&programs).expect("created");
+    std::fs::create_dir(&programs).expect("creation succeeds");
     let program = programs.join("ottla-connector-counter");
-    std::fs::write(&program, COUNTER).expect("written");
-    std::fs::set_permissions(&program, Permissions::from_mode(0o755)).expect("changed");
+    std::fs::write(&program, COUNTER).expect("the write succeeds");
+    std::fs::set_permissions(&program, Permissions::from_mode(0o755)).expect("the change succeeds");
     let settings = [
         format!("plugin.path={}", programs.display()),
         "value.converter=org.apache.kafka.connect.storage.StringConverter".to_owned(),
@@ -95,16 +95,19 @@ fn a_connector_can_be_a_program() {
         let command = std::fs::read(process.path().join("cmdline")).unwrap_or_default();
         String::from_utf8_lossy(&command).contains(&name)
     };
-    assert!(!std::fs::read_dir("/proc").expect("processes").flatten().any(runs), "left behind");
+    assert!(
+        !std::fs::read_dir("/proc").expect("processes").flatten().any(runs),
+        "the program is still running"
+    );
 }
 
 #[test]
 fn a_program_that_does_not_divide_its_work_in_time_is_told() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let program = folder.path().join("ottla-connector-hanging");
-    std::fs::write(&program, HANGING).expect("written");
-    std::fs::set_permissions(&program, Permissions::from_mode(0o755)).expect("changed");
+    std::fs::write(&program, HANGING).expect("the write succeeds");
+    std::fs::set_permissions(&program, Permissions::from_mode(0o755)).expect("the change succeeds");
     let setting = format!("plugin.path={}", folder.path().display());
     let worker = Worker::start(&node, folder.path(), &[&setting], &[]);
     let config = r#"{"connector.class":"Hanging"}"#;
@@ -118,11 +121,11 @@ fn a_program_that_does_not_divide_its_work_in_time_is_told() {
 #[test]
 fn the_registrys_converters_keep_schemas() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
-    let registry = Registry::start(&node, &[]).expect("started");
+    let folder = TempDir::new().expect("temp dir is created");
+    let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let input = folder.path().join("in.txt");
-    std::fs::write(&input, "one\ntwo\n").expect("written");
+    std::fs::write(&input, "one\ntwo\n").expect("the write succeeds");
     for (name, converter) in [
         ("avro", "io.confluent.connect.avro.AvroConverter"),
         ("protobuf", "io.confluent.connect.protobuf.ProtobufConverter"),

@@ -17,7 +17,7 @@ use crate::node::Node;
 #[test]
 fn lines_go_through_a_topic_once_over_restarts() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let path = |name: &str| folder.path().join(name);
     let source = format!(
         "name=source\nconnector.class=FileStreamSource\ntopic=lines\nfile={}\n",
@@ -33,7 +33,7 @@ fn lines_go_through_a_topic_once_over_restarts() {
             .append(true)
             .open(path("in.txt"))
             .expect("open");
-        file.write_all(text.as_bytes()).expect("written");
+        file.write_all(text.as_bytes()).expect("the write succeeds");
     };
     let lines = || std::fs::read_to_string(path("out.txt")).unwrap_or_default();
     append("one\ntwo é\nhal");
@@ -57,11 +57,12 @@ fn lines_go_through_a_topic_once_over_restarts() {
 #[test]
 fn pages_of_other_sites_get_no_answer() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     for (name, value) in [("Host", "example.org:8083"), ("Origin", "http://example.org")] {
         let header = [(name.to_owned(), value.to_owned())];
-        let answer = worker.try_send("GET", "/connectors", None, &header).expect("an answer");
+        let answer =
+            worker.try_send("GET", "/connectors", None, &header).expect("the server responds");
         assert_eq!(answer.status, 403, "{name}: {}", answer.body);
     }
     assert_eq!(worker.send("GET", "/connectors", None), (200, "[]".to_owned()));
@@ -70,7 +71,7 @@ fn pages_of_other_sites_get_no_answer() {
 #[test]
 fn pages_of_named_sites_may_read_answers() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let settings = [
         "access.control.allow.origin=http://console.example",
         "access.control.allow.methods=GET,PUT",
@@ -79,7 +80,7 @@ fn pages_of_named_sites_may_read_answers() {
     let ask = |method: &str, headers: &[(&str, &str)]| {
         let headers: Vec<(String, String)> =
             headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        worker.try_send(method, "/connectors", None, &headers).expect("an answer")
+        worker.try_send(method, "/connectors", None, &headers).expect("the server responds")
     };
     let site = ("Origin", "http://console.example");
     let answer = ask("GET", &[site]);
@@ -96,8 +97,8 @@ fn pages_of_named_sites_may_read_answers() {
 #[test]
 fn source_and_sink_continue_when_their_topic_is_deleted() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let folder = TempDir::new().expect("temp dir is created");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let path = |name: &str| folder.path().join(name);
     let source = format!(
         "name=source\nconnector.class=FileStreamSource\ntopic=lines\nfile={}\n",
@@ -110,7 +111,7 @@ fn source_and_sink_continue_when_their_topic_is_deleted() {
     );
     let append = |text: &str| {
         let mut file = std::fs::OpenOptions::new().create(true).append(true).open(path("in.txt"));
-        file.as_mut().expect("open").write_all(text.as_bytes()).expect("written");
+        file.as_mut().expect("open").write_all(text.as_bytes()).expect("the write succeeds");
     };
     let lines = || std::fs::read_to_string(path("out.txt")).unwrap_or_default();
     append("one\ntwo\nthree\n");
@@ -129,10 +130,11 @@ fn source_and_sink_continue_when_their_topic_is_deleted() {
 #[test]
 fn a_rejected_record_fails_the_source_and_only_earlier_offsets_are_committed() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let input = folder.path().join("in.txt");
     // The topic's limit is below the producer's, so it is the broker that rejects the second line.
-    std::fs::write(&input, format!("one\n{}\nthree\n", "x".repeat(100_000))).expect("written");
+    std::fs::write(&input, format!("one\n{}\nthree\n", "x".repeat(100_000)))
+        .expect("the write succeeds");
     let source = format!(
         "name=source\nconnector.class=FileStreamSource\ntopic=lines\nfile={}\n\
          topic.creation.default.partitions=1\ntopic.creation.default.replication.factor=1\n\
@@ -151,9 +153,9 @@ fn a_rejected_record_fails_the_source_and_only_earlier_offsets_are_committed() {
 #[test]
 fn failed_records_become_dead_letters_and_leave_other_tasks_alone() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let input = folder.path().join("in.txt");
-    std::fs::write(&input, "{\"a\":1}\nno json\n{\"a\":2}\n").expect("written");
+    std::fs::write(&input, "{\"a\":1}\nno json\n{\"a\":2}\n").expect("the write succeeds");
     let worker =
         Worker::start(&node, folder.path(), &["value.converter.schemas.enable=false"], &[]);
     let create = |name: &str, config: &str| {
@@ -201,7 +203,7 @@ fn failed_records_become_dead_letters_and_leave_other_tasks_alone() {
 #[test]
 fn tasks_move_when_a_worker_dies() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let first = Worker::join(&node, folder.path(), "first", &[]);
     let second = Worker::join(&node, folder.path(), "second", &[]);
     let config = r#""connector.class":"Datagen","kafka.topic":"views","tasks.max":4"#;
@@ -237,7 +239,7 @@ fn tasks_move_when_a_worker_dies() {
 #[test]
 fn workers_that_share_a_group_alone_say_so() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let first = Worker::join(&node, folder.path(), "first", &[]);
     let other = ["config.storage.topic=other-configs"];
     let second = Worker::join(&node, folder.path(), "second", &other);
@@ -262,7 +264,7 @@ fn workers_that_share_a_group_alone_say_so() {
 #[test]
 fn a_full_disk_fails_the_task_that_writes_to_it() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let source = "name=source\nconnector.class=Datagen\nkafka.topic=views\n";
     let sink = |name: &str, file: &str| {
         format!("name={name}\nconnector.class=FileStreamSink\ntopics=views\nfile={file}\n")
@@ -301,19 +303,22 @@ impl SourceTask for Panicking {
 #[test]
 fn a_panic_fails_only_its_task() {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let folder = TempDir::new().expect("temp dir is created");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let plugins = Plugins::default().with_source(Panicking);
     let worker = runtime.block_on(own_worker(&node, folder.path(), plugins));
     let send = |method, path, body| ask(worker.address(), method, path, body, &[]);
     let created = r#"{"name":"p","config":{"connector.class":"Panicking"}}"#;
-    assert_eq!(send("POST", "/connectors", Some(created)).expect("an answer").status, 201);
+    assert_eq!(
+        send("POST", "/connectors", Some(created)).expect("the server responds").status,
+        201
+    );
     let status = wait(|| {
         let status = send("GET", "/connectors/p/status", None)?.body;
         (states_in(&status) == "RUNNING,FAILED").then_some(status)
     });
     assert!(status.contains("the connector panicked: the seventh seal"), "{status}");
-    let metrics = send("GET", "/metrics", None).expect("an answer").body;
+    let metrics = send("GET", "/metrics", None).expect("the server responds").body;
     assert!(metrics.contains("ottla_panics_total{scope=\"connector\"} 1"), "{metrics}");
     runtime.block_on(worker.stop());
 }

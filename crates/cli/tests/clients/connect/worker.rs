@@ -61,7 +61,7 @@ impl Worker {
     /// Like `join`, for settings that make the worker listen on `address`.
     pub fn join_at(node: &Node, folder: &Path, name: &str, more: &[&str], address: &str) -> Worker {
         let folder = folder.join(name);
-        std::fs::create_dir_all(&folder).expect("created");
+        std::fs::create_dir_all(&folder).expect("creation succeeds");
         let settings = [&GROUP[..], more].concat();
         let mut worker = Worker::spawn("connect-distributed", node, &folder, &settings, &[], &[]);
         address.clone_into(&mut worker.address);
@@ -77,7 +77,7 @@ impl Worker {
         environment: &[(&str, &str)],
     ) -> Worker {
         let folder = folder.join(name);
-        std::fs::create_dir_all(&folder).expect("created");
+        std::fs::create_dir_all(&folder).expect("creation succeeds");
         let settings = [&GROUP[..], more].concat();
         Worker::spawn("connect-distributed", node, &folder, &settings, &[], environment).awaited()
     }
@@ -91,7 +91,7 @@ impl Worker {
         environment: &[(&str, &str)],
     ) -> Worker {
         let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let address = free.local_addr().expect("bound").to_string();
+        let address = free.local_addr().expect("the socket is bound").to_string();
         drop(free);
         let mut properties = format!(
             "bootstrap.servers={}\nlisteners=http://{address}\n\
@@ -102,12 +102,12 @@ impl Worker {
         );
         settings.iter().for_each(|setting| properties.push_str(&format!("{setting}\n")));
         let file = folder.join("worker.properties");
-        std::fs::write(&file, properties).expect("written");
+        std::fs::write(&file, properties).expect("the write succeeds");
         let mut command = ottla();
         command.arg(verb).arg(&file).envs(environment.iter().copied());
         for (number, connector) in connectors.iter().enumerate() {
             let path = folder.join(format!("connector-{number}"));
-            std::fs::write(&path, connector).expect("written");
+            std::fs::write(&path, connector).expect("the write succeeds");
             command.arg(path);
         }
         let child = command.stdin(Stdio::null()).spawn().expect("the binary starts");
@@ -132,7 +132,7 @@ impl Worker {
 
     /// Sends a request and returns the status and body of the response.
     pub fn send(&self, method: &str, path: &str, body: Option<&str>) -> (u16, String) {
-        let answer = self.try_send(method, path, body, &[]).expect("an answer");
+        let answer = self.try_send(method, path, body, &[]).expect("the server responds");
         (answer.status, answer.body)
     }
 
@@ -147,7 +147,7 @@ impl Worker {
     pub fn stop(mut self) {
         let id = self.child.id().to_string();
         assert!(Command::new("kill").arg(id).status().expect("kill runs").success());
-        assert!(self.child.wait().expect("it ends").success());
+        assert!(self.child.wait().expect("the process exits").success());
     }
 }
 
@@ -166,7 +166,7 @@ pub fn wait<T>(mut condition: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = condition() {
             return found;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "the condition is never fulfilled");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "timed out waiting for the condition");
         std::thread::park_timeout(Duration::from_millis(20));
     }
 }

@@ -56,7 +56,7 @@ impl HttpServer {
     /// Listens on the same port as before.
     pub fn start_again(&mut self) {
         let listener = wait(|| TcpListener::bind(&self.address).ok());
-        self.address = listener.local_addr().expect("bound").to_string();
+        self.address = listener.local_addr().expect("the socket is bound").to_string();
         let script = Arc::clone(&self.script);
         let seen = Arc::clone(&self.seen);
         let stops = Arc::new(AtomicBool::new(false));
@@ -88,7 +88,7 @@ impl HttpServer {
     /// requests.
     pub fn seen(&self, path: &str, count: usize) -> Vec<Seen> {
         wait(|| {
-            let mut seen = self.seen.lock().expect("no panic").clone();
+            let mut seen = self.seen.lock().expect("no thread panicked").clone();
             seen.retain(|request| request.target.starts_with(path));
             (seen.len() >= count).then_some(seen)
         })
@@ -122,7 +122,7 @@ fn answer(mut stream: TcpStream, script: &Script, seen: &Mutex<Vec<Seen>>) -> Op
     let target = words.next()?;
     let body = String::from_utf8(body).ok()?;
     let request = Seen { method, target, headers, body, status: 0, at: Instant::now() };
-    let mut seen = seen.lock().expect("no panic");
+    let mut seen = seen.lock().expect("no thread panicked");
     let (status, body) = script(&request, &seen);
     seen.push(Seen { status, ..request });
     let pause = if status == 429 { "Retry-After: 2\r\n" } else { "" };

@@ -13,7 +13,7 @@ const BEGIN_MS: i64 = 1_577_836_800_000;
 
 fn payloads(values: &[String]) -> Vec<Value> {
     let payload =
-        |text: &String| serde_json::from_str::<Value>(text).expect("JSON")["payload"].take();
+        |text: &String| serde_json::from_str::<Value>(text).expect("valid JSON")["payload"].take();
     values.iter().map(payload).collect()
 }
 
@@ -21,7 +21,8 @@ fn payloads(values: &[String]) -> Vec<Value> {
 /// inclusive, so each page repeats the end of the previous page. Later documents have an additional
 /// field.
 fn search(body: &str, documents: i64) -> String {
-    let asked = serde_json::from_str::<Value>(body).expect("JSON")["search_after"][0].as_i64();
+    let asked =
+        serde_json::from_str::<Value>(body).expect("valid JSON")["search_after"][0].as_i64();
     let time = |number: i64| BEGIN_MS + 1000 * (1 + number / 2);
     let hit = |number: i64| {
         let source = if number < 5 { json!({"n": number}) } else { json!({"n": number, "z": [1]}) };

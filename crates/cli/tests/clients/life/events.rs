@@ -67,7 +67,7 @@ pub fn copies_are_equal<S: Subject>(start: impl FnOnce(&Dice) -> Option<S>) {
         let events = shuffled(&life.changes.writer.dice);
         for event in events.into_iter().take(duration().map_or(SHORT, |_| usize::MAX)) {
             life.happen(event);
-            let worker = life.worker.as_ref().expect("it runs");
+            let worker = life.worker.as_ref().expect("it is running");
             judge::copy(&life.database, &life.changes.tables, worker, &format!("{event:?}"));
             println!("{:6.1} s: {event:?}, all rows are equal", begun.elapsed().as_secs_f64());
         }
@@ -76,7 +76,7 @@ pub fn copies_are_equal<S: Subject>(start: impl FnOnce(&Dice) -> Option<S>) {
         }
     }
     judge::topics(&life.database, &life.changes.tables, &life.node);
-    life.worker.take().expect("it runs").stop();
+    life.worker.take().expect("it is running").stop();
 }
 
 /// All running components.
@@ -91,7 +91,7 @@ struct Life<S> {
 impl<S: Subject> Life<S> {
     fn begin(database: S, dice: Dice) -> Life<S> {
         let node = Node::start_with(&["group.min.session.timeout.ms=100", "num.partitions=3"]);
-        let folder = TempDir::new().expect("a temporary directory");
+        let folder = TempDir::new().expect("temp dir is created");
         let some = |dice: &Dice| S::KINDS.iter().filter(|_| dice.one_in(3)).collect::<Vec<_>>();
         let table = |name, key, kinds: Vec<&Kind>| Table {
             name,
@@ -119,7 +119,7 @@ impl<S: Subject> Life<S> {
         // Write rows before and during the initial snapshot.
         let client = life.changes.begin(&life.database, true);
         for (name, config) in [("source", source), ("sink", sink)] {
-            let worker = life.worker.as_ref().expect("it runs");
+            let worker = life.worker.as_ref().expect("it is running");
             let path = format!("/connectors/{name}/config");
             let (status, answer) = worker.send("PUT", &path, Some(&json(name, &config)));
             assert_eq!(status, 201, "{answer}");
@@ -127,7 +127,7 @@ impl<S: Subject> Life<S> {
         life.changes.complete(&life.database, client, true);
         // A source without an offset starts from scratch and does not know which rows it has
         // already written.
-        let worker = life.worker.as_ref().expect("it runs");
+        let worker = life.worker.as_ref().expect("it is running");
         let offsets = || worker.send("GET", "/connectors/source/offsets", None).1;
         wait(|| offsets().contains("\"server\"").then_some(()));
         life
@@ -151,7 +151,7 @@ impl<S: Subject> Life<S> {
         let client = self.changes.begin(&self.database, true);
         match event {
             Event::WorkerKilled => self.worker = None,
-            Event::WorkerRestarted => self.worker.take().expect("it runs").stop(),
+            Event::WorkerRestarted => self.worker.take().expect("it is running").stop(),
             Event::NodeKilled => self.node.stop(),
             Event::DatabaseKilled => self.database.kill(),
             Event::AllKilled | Event::ChangesLost => {
@@ -176,9 +176,9 @@ impl<S: Subject> Life<S> {
     /// Changes rows while the source is down, and makes the server discard those changes from its
     /// log. Deletions during that time cannot be detected.
     fn lose_changes(&mut self) {
-        let worker = self.worker.as_ref().expect("it runs");
+        let worker = self.worker.as_ref().expect("it is running");
         judge::copy(&self.database, &self.changes.tables, worker, "the changes that are kept");
-        self.worker.take().expect("it runs").stop();
+        self.worker.take().expect("it is running").stop();
         let dice = Dice::new(self.changes.writer.dice.below(u64::MAX));
         self.database.lose_changes(&dice, || {
             let client = self.changes.begin(&self.database, false);
@@ -202,7 +202,7 @@ impl Changes {
     fn begin<S: Subject>(&mut self, database: &S, deletes: bool) -> Child {
         let script = self.writer.script::<S>(&mut self.tables, TRANSACTIONS, deletes);
         let file = self.folder.path().join("changes.sql");
-        std::fs::write(&file, script).expect("written");
+        std::fs::write(&file, script).expect("the write succeeds");
         let count =
             || database.rows("SELECT count(*) FROM progress").parse::<u64>().expect("a number");
         let wanted = count() + self.writer.dice.below(TRANSACTIONS);

@@ -34,7 +34,7 @@ pub fn copy(database: &impl Subject, tables: &[Table], worker: &Worker, event: &
 
 /// Compares the rows reconstructed from the topics with the tables.
 pub fn topics<S: Subject>(database: &S, tables: &[Table], node: &Node) {
-    let runtime = Runtime::new().expect("a runtime");
+    let runtime = Runtime::new().expect("the runtime starts");
     for table in tables {
         let topic = format!("{}{}", S::TOPICS, table.name);
         let rows = runtime.block_on(topics::rows(node, &topic));
@@ -54,7 +54,7 @@ pub fn topics<S: Subject>(database: &S, tables: &[Table], node: &Node) {
         assert_eq!(originals.lines().count(), rows.len(), "{topic}");
         for original in originals.lines() {
             let (key, original) = original.split_once('|').expect("two values");
-            let parse = |text: &str| Json::parse(text.as_bytes()).expect("JSON");
+            let parse = |text: &str| Json::parse(text.as_bytes()).expect("valid JSON");
             let key = parse(key).to_string();
             let row = rows.get(&key).unwrap_or_else(|| panic!("{topic} lacks {key}"));
             let Json::Object(columns) = parse(original) else { panic!("{original}") };
@@ -71,7 +71,7 @@ pub fn topics<S: Subject>(database: &S, tables: &[Table], node: &Node) {
 /// Copies every value of every kind, using a separate table and sink per kind.
 pub fn every_kind_is_copied<S: Subject>(database: &S) {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let nulls = "value.converter=JsonConverter\nvalue.converter.replace.null.with.default=false\n";
     let mut sql = String::new();
     let mut connectors = vec![database.source(&node) + nulls];

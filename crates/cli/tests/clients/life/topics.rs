@@ -26,15 +26,20 @@ pub async fn rows(node: &Node, topic: &str) -> BTreeMap<String, Row> {
         isolation: IsolationLevel::ReadCommitted,
         ..ConsumerConfig::new(&node.address, None)
     };
-    let mut consumer = Consumer::new(config).expect("valid");
-    let partitions = consumer.partitions_of(topic).await.expect("answered");
-    consumer.assign(&partitions).await.expect("possible");
+    let mut consumer = Consumer::new(config).expect("the config is valid");
+    let partitions = consumer.partitions_of(topic).await.expect("the server responds");
+    consumer.assign(&partitions).await.expect("assign succeeds");
     let mut rows = BTreeMap::new();
-    for (partition, end) in consumer.end_offsets(&partitions).await.expect("answered") {
-        while consumer.position(&partition).await.expect("known") < end {
-            for record in consumer.poll(Duration::from_millis(50)).await.expect("readable") {
+    for (partition, end) in consumer.end_offsets(&partitions).await.expect("the server responds") {
+        while consumer.position(&partition).await.expect("the lookup succeeds") < end {
+            for record in consumer.poll(Duration::from_millis(50)).await.expect("the poll succeeds")
+            {
                 let payload = |bytes: &[u8]| {
-                    Json::parse(bytes).expect("JSON").get("payload").cloned().expect("a payload")
+                    Json::parse(bytes)
+                        .expect("valid JSON")
+                        .get("payload")
+                        .cloned()
+                        .expect("a payload")
                 };
                 let key = payload(record.key.as_ref().expect("a key")).to_string();
                 // A tombstone follows the deletion.

@@ -45,7 +45,7 @@ async fn acls_are_replicated_without_permission_to_write() {
         topic_acl("a.orders", "guest", Deny, Read),
     ]);
     until("the ACLs on the target", async || {
-        let copied = b.admin().describe_acls(&AclFilter::ANY).await.expect("answered");
+        let copied = b.admin().describe_acls(&AclFilter::ANY).await.expect("the server responds");
         BTreeSet::from_iter(copied) == expected
     })
     .await;
@@ -112,7 +112,7 @@ async fn a_group_is_not_rewound_when_its_offset_on_the_target_cannot_be_read() {
     deny(&b, ResourceType::Topic, "a.orders", Describe).await;
     maker.logs("cannot read an offset on the target cluster").await;
     drop(maker);
-    b.admin().delete_acls(&[AclFilter::ANY]).await.expect("answered");
+    b.admin().delete_acls(&[AclFilter::ANY]).await.expect("the server responds");
     until("the group's own offset", async || {
         committed_offset(&b, "moved", &target).await == Some(25)
     })

@@ -42,15 +42,15 @@ impl MirrorMaker {
 
     /// Runs a MirrorMaker with a file that contains `properties`.
     pub fn run(mut command: Command, properties: &str) -> MirrorMaker {
-        let folder = TempDir::new().expect("a temporary directory");
+        let folder = TempDir::new().expect("temp dir is created");
         let path = folder.path().join("mm2.properties");
-        std::fs::write(&path, properties).expect("written");
+        std::fs::write(&path, properties).expect("the write succeeds");
         let child = tooling::spawn_logged(command.arg(path), &folder.path().join("log"));
         MirrorMaker { child: child.expect("the program starts"), folder }
     }
 
     pub fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.path().join("log")).expect("readable")
+        std::fs::read_to_string(self.folder.path().join("log")).expect("the read succeeds")
     }
 
     /// Waits until the log contains `text`.
@@ -62,7 +62,7 @@ impl MirrorMaker {
     pub fn stop(mut self) -> String {
         let id = self.child.id().to_string();
         assert!(Command::new("kill").arg(id).status().expect("kill runs").success());
-        assert!(self.child.wait().expect("it exits").success());
+        assert!(self.child.wait().expect("the process exits").success());
         self.log()
     }
 }
@@ -100,7 +100,7 @@ pub fn file(a: &str, b: &str, settings: &str) -> String {
 /// Returns the settings of one of several exactly-once processes, and the address at which the others reach it.
 pub fn exactly_once_on(host: &str) -> (String, String) {
     let free = TcpListener::bind((host, 0)).expect("a free port");
-    let address = free.local_addr().expect("bound").to_string();
+    let address = free.local_addr().expect("the socket is bound").to_string();
     let settings = format!(
         "tasks.max=4\nemit.heartbeats.enabled=false\nb.exactly.once.source.support=enabled\n\
          a.consumer.isolation.level=read_committed\ndedicated.mode.enable.internal.rest=true\n\
@@ -147,14 +147,15 @@ pub fn topic_acl(
 }
 
 pub async fn create_acls(node: &Node, acls: &[Acl]) {
-    let created = node.admin().create_acls(acls).await.expect("answered");
+    let created = node.admin().create_acls(acls).await.expect("the server responds");
     assert!(created.iter().all(|(_, outcome)| outcome.is_ok()), "{created:?}");
 }
 
 pub async fn commit(node: &Node, group: &str, partition: &TopicPartition, offset: i64) {
     let offsets =
         [(partition.clone(), OffsetAndMetadata { offset, ..OffsetAndMetadata::default() })];
-    let altered = node.admin().alter_group_offsets(group, &offsets).await.expect("answered");
+    let altered =
+        node.admin().alter_group_offsets(group, &offsets).await.expect("the server responds");
     assert!(altered.iter().all(|(_, outcome)| outcome.is_ok()), "{altered:?}");
 }
 

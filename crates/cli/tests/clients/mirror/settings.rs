@@ -75,6 +75,10 @@ async fn exactly_once_processes_reach_each_other_at_their_listeners() {
     ] {
         let request = Request::builder().method(method).uri(path).body(Vec::new().into());
         let response = exchange(&leader, request.expect("a request"), TIMEOUT).await;
-        assert_eq!(response.expect("answered").status().as_u16(), status, "{method} {path}");
+        assert_eq!(
+            response.expect("the server responds").status().as_u16(),
+            status,
+            "{method} {path}"
+        );
     }
 }

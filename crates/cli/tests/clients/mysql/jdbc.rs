@@ -59,7 +59,8 @@ fn record(fields: &[(&str, &str, &str)]) -> (String, String) {
     let mut schemas = Vec::new();
     let mut values = Vec::new();
     for (name, kind, value) in fields {
-        let (kind, optional) = (kind.trim_end_matches('?'), kind.ends_with('?'));
+        let optional = kind.ends_with('?');
+        let kind = kind.trim_end_matches('?');
         schemas.push(format!(r#"{{"field":"{name}","type":"{kind}","optional":{optional}}}"#));
         values.push(format!(r#""{name}":{value}"#));
     }
@@ -82,7 +83,7 @@ fn expect(database: &Database, platform: &Platform, connector: &str, sql: &str, 
 }
 
 fn payload(record: &ConsumerRecord) -> Json {
-    let value = Json::parse(record.value.as_ref().expect("a value")).expect("JSON");
+    let value = Json::parse(record.value.as_ref().expect("a value")).expect("valid JSON");
     value.get("payload").expect("a payload").clone()
 }
 
@@ -192,7 +193,7 @@ fn columns_have_the_types_of_confluent(database: &Database, platform: &Platform)
     let first = platform.read("of-kinds", |records| !records.is_empty());
     let expected = r#"{"id":1,"at":1709210096789,"tiny":255,"flag":1,"part":1234.5677,"amount":"BNI=","day":19782,
         "never":null,"clock":1500,"year":365,"bytes":"AP8=","mood":"calm","doc":"[1]"}"#;
-    assert_eq!(payload(&first[0]), Json::parse(expected.as_bytes()).expect("JSON"));
+    assert_eq!(payload(&first[0]), Json::parse(expected.as_bytes()).expect("valid JSON"));
     database.sql("UPDATE shop.kinds SET at = at + interval 1000 microsecond, tiny = 7");
     let both = platform.read("of-kinds", |records| records.len() >= 2);
     assert_eq!(payload(&both[1]).get("tiny").and_then(Json::as_i64), Some(7));

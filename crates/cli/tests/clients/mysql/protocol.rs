@@ -174,7 +174,10 @@ async fn statements(database: &Database, modes: &[&str]) {
         }
     }
     let mut connection = open(database, "").await.expect("a login");
-    connection.execute("CREATE TABLE t (id INT UNSIGNED PRIMARY KEY, v TEXT)").await.expect("made");
+    connection
+        .execute("CREATE TABLE t (id INT UNSIGNED PRIMARY KEY, v TEXT)")
+        .await
+        .expect("creation succeeds");
     let count = connection.execute("INSERT INTO t VALUES (1, NULL), (2, 'b')").await;
     assert_eq!(count.expect("inserted"), 2);
     for wrong in [
@@ -247,7 +250,7 @@ async fn events(database: &Database, start: Start) -> Vec<Body> {
         }
     };
     let is_in_time = tokio::time::timeout(WAIT_TIMEOUT, reading).await.is_ok();
-    assert!(is_in_time, "no heartbeat at {end:?} behind {} events", bodies.len());
+    assert!(is_in_time, "no heartbeat at {end:?} after {} events", bodies.len());
     bodies
 }
 
@@ -279,9 +282,9 @@ fn shown((value, column): (&Value<'_>, &TableColumn)) -> String {
         Value::DateTime(moment) => format!("{:?}", moment.epoch_us()),
         Value::Bytes(bytes) => match Charset::of_collation(column.collation.expect("logged")) {
             Ok(Charset::Binary) => hex(bytes),
-            charset => charset.expect("served").decode(bytes).into_owned(),
+            charset => charset.expect("the charset is supported").decode(bytes).into_owned(),
         },
-        Value::Json(json) => json_text(json).expect("JSON").replace('~', ""),
+        Value::Json(json) => json_text(json).expect("valid JSON").replace('~', ""),
         Value::Geometry { srid, wkb } => format!("{srid} {}", hex(wkb)),
         Value::Enum(_) | Value::Set(_) => format!("{value:?} {:?}", column.labels),
         _ => format!("{value:?}"),

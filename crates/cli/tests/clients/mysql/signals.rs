@@ -3,7 +3,8 @@
 use super::Database;
 use crate::signals::{COLUMNS, SIGNAL_COLUMNS, Source};
 
-const NAMES: (&str, &str) = ("db1", "db1.debezium_signal");
+const SCHEMA: &str = "db1";
+const SIGNAL_TABLE: &str = "db1.debezium_signal";
 /// From Debezium's manual.
 const EXAMPLE: &str = r#"INSERT INTO db1.debezium_signal (id, type, data)
     values ('ad-hoc-1', 'execute-snapshot',
@@ -46,7 +47,7 @@ fn a_table_that_is_added_later_is_read_while_it_changes_and_workers_are_killed()
            END IF//",
     );
     let sql = |statements: &str| database.sql(statements);
-    let source = Source::new(&sql, NAMES, &settings);
+    let source = Source::new(&sql, SCHEMA, SIGNAL_TABLE, &settings);
     source.reads_a_table_that_is_added_later(EXAMPLE, 10);
 }
 
@@ -65,7 +66,7 @@ fn takes_signals_from_a_topic(database: Option<Database>) {
     );
     let sql = |statements: &str| database.sql(statements);
     let marks = "incremental.snapshot.watermarking.strategy=insert_delete";
-    Source::new(&sql, NAMES, &settings).takes_signals_from_a_topic(marks);
+    Source::new(&sql, SCHEMA, SIGNAL_TABLE, &settings).takes_signals_from_a_topic(marks);
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn put(worker: &Worker, name: &str, config: &Json) {
 }
 
 fn parsed(bytes: Option<&[u8]>) -> Json {
-    bytes.map_or(Json::Null, |bytes| Json::parse(bytes).expect("JSON"))
+    bytes.map_or(Json::Null, |bytes| Json::parse(bytes).expect("valid JSON"))
 }
 
 /// Returns the member at a path such as `value.payload.op`, or null if it is missing.
@@ -112,7 +112,7 @@ impl Events {
             ("auto.offset.reset", "earliest"),
             ("metadata.max.age.ms", "200"),
         ]);
-        let mut consumer = Consumer::new(config.expect("valid")).expect("an address");
+        let mut consumer = Consumer::new(config.expect("the config is valid")).expect("an address");
         let prefix = prefix.to_owned();
         consumer
             .subscribe_matching(move |topic: &str| topic.starts_with(&prefix))
@@ -129,7 +129,9 @@ impl Events {
                 let last: Vec<String> = self.all.iter().rev().take(12).map(summary).collect();
                 panic!("{} events, the last first: {last:#?}\n{status}", self.all.len());
             }
-            for record in self.consumer.poll(Duration::from_millis(100)).await.expect("polled") {
+            for record in
+                self.consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds")
+            {
                 self.all.push(Json::object([
                     ("topic", Json::from(&*record.topic)),
                     ("key", parsed(record.key.as_deref())),

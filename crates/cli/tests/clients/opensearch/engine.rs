@@ -25,16 +25,16 @@ impl Engine {
     pub fn start() -> Option<Engine> {
         let found = program("opensearch", "OpenSearch 3, with its bin in OTTLA_TEST_SERVERS")?;
         let script = found.canonicalize().expect("a file");
-        let installed = script.ancestors().nth(2).expect("bin is in a folder");
+        let installed = script.ancestors().nth(2).expect("the path has a parent");
         let mut server = Server::prepare();
         let home = server.folder().to_owned();
-        let is_root = home.metadata().expect("a folder").uid() == 0;
+        let is_root = home.metadata().expect("the directory exists").uid() == 0;
         for folder in
             ["", "config", "logs", "modules", "plugins", "tmp"].map(|name| home.join(name))
         {
-            fs::create_dir_all(&folder).expect("created");
+            fs::create_dir_all(&folder).expect("creation succeeds");
             if is_root {
-                chown(&folder, Some(NOBODY), Some(NOBODY)).expect("changed");
+                chown(&folder, Some(NOBODY), Some(NOBODY)).expect("the change succeeds");
             }
         }
         furnish(&home, installed, server.port);
@@ -109,10 +109,10 @@ fn furnish(home: &Path, installed: &Path, port: u16) {
         "-Xms512m\n-Xmx512m\n-XX:+UseSerialGC\n-XX:TieredStopAtLevel=1\n-XX:-UsePerfData\n\
          -Djava.io.tmpdir={at}/tmp\n-javaagent:{installed}/agent/opensearch-agent.jar\n"
     );
-    fs::write(home.join("config/jvm.options"), options).expect("written");
+    fs::write(home.join("config/jvm.options"), options).expect("the write succeeds");
     let settings = format!(
         "network.host: 127.0.0.1\nhttp.port: {port}\ntransport.port: 0\ndiscovery.type: single-node\n\
          cluster.routing.allocation.disk.threshold_enabled: false\n"
     );
-    fs::write(home.join("config/opensearch.yml"), settings).expect("written");
+    fs::write(home.join("config/opensearch.yml"), settings).expect("the write succeeds");
 }

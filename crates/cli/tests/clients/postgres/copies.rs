@@ -32,7 +32,7 @@ fn sink(database: &Database, topics: &str, more: &str) -> String {
 fn copies_have_what_updates_left_alone() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE DATABASE copy");
     database.query(
         "postgres",
@@ -58,7 +58,7 @@ fn copies_have_what_updates_left_alone() {
     let rows = |name: &str| {
         let sql = "SELECT id, n, md5(note), md5(list::text), md5(parts::text), kind, amount, any_amount, at, day, clock \
                    FROM orders ORDER BY id";
-        String::from_utf8(database.try_query(name, sql).stdout).expect("text")
+        String::from_utf8(database.try_query(name, sql).stdout).expect("valid text")
     };
     let is_equal = || {
         let begun = Instant::now();
@@ -81,7 +81,7 @@ fn copies_have_what_updates_left_alone() {
 async fn gaps_and_tables_that_were_added_are_noticed() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int UNIQUE NOT NULL, v text); INSERT INTO a VALUES (1); \
@@ -140,7 +140,7 @@ async fn gaps_and_tables_that_were_added_are_noticed() {
 async fn restarted_snapshots_report_intervening_deletions() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE a (id int PRIMARY KEY, n int); INSERT INTO a SELECT i, 0 FROM generate_series(1, 4) i",
@@ -167,7 +167,7 @@ async fn restarted_snapshots_report_intervening_deletions() {
     let mut shown: Vec<String> = records
         .iter()
         .map(|record| {
-            let value = record.value.as_ref().map(|value| Json::parse(value).expect("JSON"));
+            let value = record.value.as_ref().map(|value| Json::parse(value).expect("valid JSON"));
             let operation =
                 value.as_ref().and_then(|value| value.get("op")?.as_str()).unwrap_or("-");
             let key = record.key_str().unwrap_or_default();
@@ -183,7 +183,7 @@ async fn restarted_snapshots_report_intervening_deletions() {
 async fn partitions_and_keys_may_change_while_they_are_read() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE o (id int PRIMARY KEY) PARTITION BY RANGE (id); \
@@ -216,7 +216,7 @@ async fn partitions_and_keys_may_change_while_they_are_read() {
 fn slots_follow_a_log_of_other_tables_and_restarts_go_on() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE other (id int); INSERT INTO a VALUES (1)");
     let more = "publication.autocreate.mode=filtered\ntable.include.list=public.a\nstatus.update.interval.ms=100\n";
     let source = database.source("postgres", more);
@@ -242,7 +242,7 @@ fn slots_follow_a_log_of_other_tables_and_restarts_go_on() {
 async fn columns_are_masked_and_settings_that_would_protect_are_refused() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE users (id int PRIMARY KEY, email text, name varchar(10), note text); \
@@ -285,7 +285,7 @@ async fn columns_are_masked_and_settings_that_would_protect_are_refused() {
 async fn rows_that_the_database_refuses_become_dead_letters() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE DATABASE copy");
     // One constraint is checked for each row, and the other at commit.
     database.query(
@@ -312,12 +312,12 @@ async fn rows_that_the_database_refuses_become_dead_letters() {
         ("group.id", "dead"),
         ("auto.offset.reset", "earliest"),
     ]);
-    let mut consumer = Consumer::new(config.expect("valid")).expect("an address");
+    let mut consumer = Consumer::new(config.expect("the config is valid")).expect("an address");
     consumer.subscribe(["dead"]).await.expect("subscribed");
     let mut letters: Vec<ConsumerRecord> = Vec::new();
     read(&mut consumer, &mut letters, 4).await;
     let ids = letters.iter().map(|letter| {
-        let key = Json::parse(letter.key.as_ref().expect("a key")).expect("JSON");
+        let key = Json::parse(letter.key.as_ref().expect("a key")).expect("valid JSON");
         key.get("payload").and_then(|key| key.get("id")).and_then(Json::as_i64)
     });
     assert_eq!(ids.collect::<Vec<_>>(), [Some(1), Some(2), Some(3), Some(9)]);
@@ -339,15 +339,15 @@ async fn rows_that_the_database_refuses_become_dead_letters() {
 fn a_first_copy_ends_no_transaction_that_changes_tables() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int PRIMARY KEY); INSERT INTO a VALUES (1); \
          INSERT INTO b VALUES (1)",
     );
     let mut psql = database.psql("postgres").stdin(Stdio::piped()).spawn().expect("psql runs");
-    let mut change = psql.stdin.take().expect("piped");
-    change.write_all(b"BEGIN; LOCK TABLE b;\n").expect("taken");
+    let mut change = psql.stdin.take().expect("stdio is piped");
+    change.write_all(b"BEGIN; LOCK TABLE b;\n").expect("the write is accepted");
     let locks = |table: &str, more: &str| {
         let sql =
             format!("SELECT count(*) FROM pg_locks WHERE relation = '{table}'::regclass {more}");
@@ -359,7 +359,7 @@ fn a_first_copy_ends_no_transaction_that_changes_tables() {
     let worker = Worker::start(&node, folder.path(), &[], &[&source]);
     // The snapshot is waiting for one table, and has already read or locked the other.
     wait(|| (locks("b", "AND NOT granted") == "1").then_some(()));
-    change.write_all(b"ALTER TABLE a ADD n int; COMMIT;\n").expect("taken");
+    change.write_all(b"ALTER TABLE a ADD n int; COMMIT;\n").expect("the write is accepted");
     drop(change);
     assert!(psql.wait().expect("psql ends").success());
     let topics = || worker.send("GET", "/connectors/source/topics", None).1;
@@ -373,7 +373,7 @@ fn a_first_copy_ends_no_transaction_that_changes_tables() {
 async fn a_new_key_has_its_large_values_though_queries_see_the_commit_late() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let sql = |statements: &str| database.query("postgres", statements);
     sql(
         "CREATE TABLE t (id int PRIMARY KEY, note text); ALTER TABLE t ALTER note SET STORAGE EXTERNAL; \
@@ -395,7 +395,7 @@ async fn a_new_key_has_its_large_values_though_queries_see_the_commit_late() {
     };
     let release = |mut psql: std::process::Child| {
         sql(&format!("SELECT pg_cancel_backend(pid) {waiting}"));
-        psql.wait().expect("it ends");
+        psql.wait().expect("the process exits");
     };
     // Commits start to wait for the standby only some time after the server reloads its settings.
     wait(|| {

@@ -12,7 +12,7 @@ use crate::node::Node;
 fn examples_run_with_other_addresses_and_passwords() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE inventory (id int PRIMARY KEY, name text); INSERT INTO inventory VALUES (1, 'x'); \
@@ -60,7 +60,7 @@ fn examples_run_with_other_addresses_and_passwords() {
 async fn settings_narrow_what_is_copied() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE a (id int PRIMARY KEY, v text, hidden int); CREATE TABLE b (id int PRIMARY KEY); \
@@ -97,7 +97,7 @@ async fn settings_narrow_what_is_copied() {
     let mut shown: Vec<String> = records
         .iter()
         .map(|record| {
-            let value = Json::parse(record.value.as_ref().expect("a value")).expect("JSON");
+            let value = Json::parse(record.value.as_ref().expect("a value")).expect("valid JSON");
             let payload = value.get("payload").expect("a payload");
             let part = |name: &str| payload.get(name).map(Json::to_string).unwrap_or_default();
             format!(

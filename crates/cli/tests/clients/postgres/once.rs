@@ -20,8 +20,8 @@ pub(super) const STREAMING_READERS: &str =
 fn changes_come_once_while_workers_are_killed() {
     let Some(database) = Database::start() else { return };
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let folder = TempDir::new().expect("a temporary directory");
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let folder = TempDir::new().expect("temp dir is created");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     database.query("postgres", "CREATE TABLE a (id int PRIMARY KEY, n int)");
     let start = |number: u32| {
         let settings = ["exactly.once.source.support=enabled", "session.timeout.ms=1000"];
@@ -78,7 +78,7 @@ fn changes_come_once_while_workers_are_killed() {
 fn a_second_reader_of_a_slot_gets_an_error() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a VALUES (1)");
     let more = "status.update.interval.ms=100\nslot.max.retries=2\nslot.retry.delay.ms=100";
     let first = database.source("postgres", more);

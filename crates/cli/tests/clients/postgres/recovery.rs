@@ -45,7 +45,8 @@ impl Session {
     }
 
     fn send(&mut self, sql: &str) {
-        writeln!(self.0.stdin.as_mut().expect("piped"), "{sql}").expect("written");
+        writeln!(self.0.stdin.as_mut().expect("stdio is piped"), "{sql}")
+            .expect("the write succeeds");
     }
 
     fn commit(mut self) {
@@ -68,7 +69,7 @@ fn wait_until_connector_waits_for(database: &Database, name: &str) {
 async fn snapshot_survives_a_table_swap_and_ignores_statement_timeout() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1), (2), (3), (4); \
@@ -104,7 +105,8 @@ async fn snapshot_survives_a_table_swap_and_ignores_statement_timeout() {
 
 /// Starts the stopped server as a standby, and promotes it.
 fn promote(database: &mut Database) {
-    std::fs::write(database.folder.path().join("data/standby.signal"), "").expect("written");
+    std::fs::write(database.folder.path().join("data/standby.signal"), "")
+        .expect("the write succeeds");
     database.resume();
     assert_eq!(database.query("postgres", "SELECT pg_promote()"), "t");
 }
@@ -113,7 +115,7 @@ fn promote(database: &mut Database) {
 async fn failover_continues_unless_the_standby_lacks_changes_that_were_read() {
     let Some(mut database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let mut consumer = events(&node);
     let mut records = Vec::new();
     database.query("postgres", "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
@@ -140,7 +142,7 @@ async fn failover_continues_unless_the_standby_lacks_changes_that_were_read() {
     wait(|| offsets().contains(&format!(r#""txId":{transaction}"#)).then_some(()));
     worker.stop();
     database.crash();
-    std::fs::remove_dir_all(&data).expect("removed");
+    std::fs::remove_dir_all(&data).expect("the removal succeeds");
     std::fs::rename(&standby, &data).expect("moved");
     promote(&mut database);
     database.query("postgres", "INSERT INTO t VALUES (3)");

@@ -3,7 +3,8 @@
 use super::Database;
 use crate::signals::{COLUMNS, SIGNAL_COLUMNS, Source};
 
-const NAMES: (&str, &str) = ("schema1", "myschema.debezium_signal");
+const SCHEMA: &str = "schema1";
+const SIGNAL_TABLE: &str = "myschema.debezium_signal";
 /// From Debezium's manual, except for its `\'` escapes, which PostgreSQL does not accept.
 const EXAMPLE: &str = r#"INSERT INTO myschema.debezium_signal (id, type, data)
     values ('ad-hoc-1', 'execute-snapshot',
@@ -40,7 +41,8 @@ fn a_table_that_is_added_later_is_read_while_it_changes_and_workers_are_killed()
     let sql = |statements: &str| database.query("postgres", statements);
     let settings = database.source("postgres", "publication.autocreate.mode=filtered");
     // Values of this size are stored out of line, and updates do not include them.
-    Source::new(&sql, NAMES, &settings).reads_a_table_that_is_added_later(EXAMPLE, 2500);
+    Source::new(&sql, SCHEMA, SIGNAL_TABLE, &settings)
+        .reads_a_table_that_is_added_later(EXAMPLE, 2500);
 }
 
 #[test]
@@ -58,5 +60,5 @@ fn signals_of_a_topic_are_carried_out_once_without_a_write_to_the_database() {
     };
     let sql = |statements: &str| database.query("postgres", statements);
     let settings = database.source("postgres", "publish.via.partition.root=true");
-    Source::new(&sql, NAMES, &settings).takes_signals_from_a_topic("read.only=true");
+    Source::new(&sql, SCHEMA, SIGNAL_TABLE, &settings).takes_signals_from_a_topic("read.only=true");
 }

@@ -13,7 +13,7 @@ fn types_of_postgresql_reach_columns_of_mariadb() {
     let Some(database) = Database::start() else { return };
     let Some(copy) = mysql::Database::mariadb(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE t (id uuid PRIMARY KEY, n int, note text NOT NULL, flag boolean, amount numeric, at timestamptz, \

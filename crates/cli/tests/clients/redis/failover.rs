@@ -40,7 +40,7 @@ fn writes_follow_the_primary_that_a_sentinel_promotes() {
         "bind 127.0.0.1\nport {}\nsentinel monitor main 127.0.0.1 {} 1\nuser watcher on >plugh +@all\n",
         sentinel.port, primary.0.port
     );
-    std::fs::write(sentinel.folder().join("sentinel.conf"), config).expect("written");
+    std::fs::write(sentinel.folder().join("sentinel.conf"), config).expect("the write succeeds");
     let program = program("redis-server", "apt-get install redis-server").expect("installed");
     sentinel.start(&program, &["sentinel.conf", "--sentinel"].map(str::to_owned));
     let sentinel = Redis(sentinel);
@@ -91,7 +91,7 @@ fn writes_leave_a_running_primary_as_soon_as_the_sentinel_names_another() {
         "bind 127.0.0.1\nport {}\nsentinel monitor main 127.0.0.1 {} 1\n",
         sentinel.port, primary.0.port
     );
-    std::fs::write(sentinel.folder().join("sentinel.conf"), config).expect("written");
+    std::fs::write(sentinel.folder().join("sentinel.conf"), config).expect("the write succeeds");
     let program = program("redis-server", "apt-get install redis-server").expect("installed");
     sentinel.start(&program, &["sentinel.conf", "--sentinel"].map(str::to_owned));
     let sentinel = Redis(sentinel);

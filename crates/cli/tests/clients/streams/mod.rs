@@ -51,14 +51,14 @@ fn checked_word_count(
         .count_with(Materialized::named("counts"))
         .to_stream()
         .to("words");
-    builder.build().expect("a topology")
+    builder.build().expect("the topology is valid")
 }
 
 fn config(node: &Node, state: &TempDir, settings: &[(&str, &str)]) -> StreamsConfig {
     let mut config = StreamsConfig::new([
         ("application.id", "word-count"),
         ("bootstrap.servers", &node.address),
-        ("state.dir", state.path().to_str().expect("text")),
+        ("state.dir", state.path().to_str().expect("valid text")),
         ("commit.interval.ms", "100"),
         ("linger.ms", "5"),
         ("statestore.cache.max.bytes", "0"),
@@ -89,9 +89,14 @@ async fn node_with(more: &[&str]) -> Node {
 }
 
 async fn write(node: &Node, lines: impl IntoIterator<Item = &str>) {
-    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
+    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
     for line in lines {
-        drop(producer.send(ProducerRecord::new("lines", line.to_owned())).await.expect("taken"));
+        drop(
+            producer
+                .send(ProducerRecord::new("lines", line.to_owned()))
+                .await
+                .expect("the record is queued"),
+        );
     }
     producer.flush().await;
 }
@@ -111,15 +116,17 @@ impl Counts {
             isolation: IsolationLevel::ReadCommitted,
             ..ConsumerConfig::new(&node.address, None)
         };
-        let mut consumer = Consumer::new(config).expect("valid");
-        let partitions = consumer.partitions_of("words").await.expect("answered");
-        consumer.assign(&partitions).await.expect("possible");
+        let mut consumer = Consumer::new(config).expect("the config is valid");
+        let partitions = consumer.partitions_of("words").await.expect("the server responds");
+        consumer.assign(&partitions).await.expect("assign succeeds");
         Self { consumer, words: BTreeMap::new(), order: Vec::new() }
     }
 
     /// Reads any records that arrive within a short time.
     async fn read_on(&mut self) {
-        for record in self.consumer.poll(Duration::from_millis(100)).await.expect("readable") {
+        for record in
+            self.consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds")
+        {
             let count = record.value.as_deref().and_then(|count| count.try_into().ok());
             let word = record.key_str().expect("a word").to_owned();
             self.order.push(word.clone());
@@ -152,17 +159,17 @@ async fn running(node: &Node, state: &TempDir, settings: &[(&str, &str)]) -> Kaf
 }
 
 async fn started(topology: &Topology, config: StreamsConfig) -> KafkaStreams {
-    let streams = KafkaStreams::new(topology, config).expect("valid");
-    streams.start().expect("started");
+    let streams = KafkaStreams::new(topology, config).expect("the config is valid");
+    streams.start().expect("startup succeeds");
     let is_running = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
-    is_running.await.expect("in time").expect("running");
+    is_running.await.expect("no timeout").expect("it is running");
     streams
 }
 
 #[tokio::test]
 async fn word_counts_continue_across_restarts() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let mut counts = Counts::of(&node).await;
     write(&node, ["a b a", "c a"]).await;
     let streams = running(&node, &state, &[]).await;
@@ -177,7 +184,7 @@ async fn word_counts_continue_across_restarts() {
 
     // Without local state, the counts are restored from the changelog.
     write(&node, ["b"]).await;
-    let other = TempDir::new().expect("a folder");
+    let other = TempDir::new().expect("temp dir is created");
     let settings = [("num.stream.threads", "2"), ("group.instance.id", "counter")];
     let streams = running(&node, &other, &settings).await;
     counts.read_to(&[("a", 4), ("b", 3)]).await;
@@ -195,13 +202,13 @@ impl Instance {
         command.args(["--exact", "streams::instance", "--ignored", "--nocapture"]);
         command.stdout(Stdio::null());
         command.env(INSTANCE, settings.collect::<Vec<_>>().join("\n"));
-        Self(command.spawn().expect("started"))
+        Self(command.spawn().expect("startup succeeds"))
     }
 }
 
 impl Drop for Instance {
     fn drop(&mut self) {
-        self.0.kill().expect("running");
+        self.0.kill().expect("it is running");
         self.0.wait().expect("ended");
     }
 }
@@ -211,15 +218,15 @@ impl Drop for Instance {
 async fn instance() {
     let settings = std::env::var(INSTANCE).expect("settings of the test that starts it");
     let config = StreamsConfig::new(settings.lines().filter_map(|line| line.split_once('=')));
-    let streams = KafkaStreams::new(&word_count(&config), config).expect("valid");
-    streams.start().expect("started");
-    streams.wait_for(State::NotRunning).await.expect("it is killed before");
+    let streams = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
+    streams.start().expect("startup succeeds");
+    streams.wait_for(State::NotRunning).await.expect("the instance runs until it is killed");
 }
 
 #[tokio::test]
 async fn killed_instances_count_exactly_once() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let config = config(&node, &state, &[("processing.guarantee", "exactly_once_v2")]);
     let mut counts = Counts::of(&node).await;
     let mut total = 0;
@@ -252,7 +259,7 @@ fn tasks(streams: &KafkaStreams) -> BTreeSet<TaskId> {
 #[tokio::test]
 async fn instances_share_tasks_and_take_over() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let mut counts = Counts::of(&node).await;
     let first = running(&node, &folders[0], &[]).await;
     write(&node, ["a b c d"]).await;
@@ -279,7 +286,7 @@ async fn instances_share_tasks_and_take_over() {
 #[tokio::test]
 async fn standbys_have_the_rows_of_active_tasks() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let settings = |server| [("num.standby.replicas", "1"), ("application.server", server)];
     let first = running(&node, &folders[0], &settings("first:1")).await;
     let second = running(&node, &folders[1], &settings("second:2")).await;
@@ -292,7 +299,7 @@ async fn standbys_have_the_rows_of_active_tasks() {
         let threads = [&first, &second].map(KafkaStreams::metadata_for_local_threads).concat();
         let standbys: BTreeSet<_> =
             threads.iter().flat_map(|thread| &thread.standby_tasks).collect();
-        let lags = second.all_local_store_partition_lags().await.expect("answered");
+        let lags = second.all_local_store_partition_lags().await.expect("the server responds");
         let lags = lags.get("counts");
         if standbys.len() == 2
             && lags
@@ -303,12 +310,20 @@ async fn standbys_have_the_rows_of_active_tasks() {
         counts.read_on().await;
     }
     let key = Value::new("a".to_owned());
-    let found =
-        first.query_metadata_for_key("counts", &key).await.expect("answered").expect("assigned");
+    let found = first
+        .query_metadata_for_key("counts", &key)
+        .await
+        .expect("the server responds")
+        .expect("assigned");
     let hosts = [&found.active_host].into_iter().chain(&found.standby_hosts);
     assert_eq!(hosts.map(|host| host.port).sum::<i32>(), 3);
     let active = if found.active_host.port == 1 { &first } else { &second };
-    let row = active.store("counts").expect("a store").get(&key).expect("readable").expect("a row");
+    let row = active
+        .store("counts")
+        .expect("a store")
+        .get(&key)
+        .expect("the read succeeds")
+        .expect("a row");
     assert_eq!(row.value.get(), Some(&10_i64));
     assert!(first.close(WAIT_TIMEOUT).await && second.close(WAIT_TIMEOUT).await);
 }
@@ -320,7 +335,7 @@ fn refuse_bad(line: &str) -> Result<String, String> {
 #[tokio::test]
 async fn refused_records_become_dead_letters() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     node.create("dead", 1).await;
     let handler = "org.apache.kafka.streams.errors.LogAndContinueProcessingExceptionHandler";
     let config = config(
@@ -332,17 +347,20 @@ async fn refused_records_become_dead_letters() {
         ],
     );
     write(&node, ["good", "bad", "good"]).await;
-    let streams =
-        KafkaStreams::new(&checked_word_count(&config, refuse_bad), config).expect("valid");
-    streams.start().expect("started");
+    let streams = KafkaStreams::new(&checked_word_count(&config, refuse_bad), config)
+        .expect("the config is valid");
+    streams.start().expect("startup succeeds");
     let mut counts = Counts::of(&node).await;
     counts.read_to(&[("good", 2)]).await;
-    let mut dead = Consumer::new(ConsumerConfig::new(&node.address, None)).expect("valid");
+    let mut dead =
+        Consumer::new(ConsumerConfig::new(&node.address, None)).expect("the config is valid");
     let partition = [TopicPartition::new("dead", 0)];
-    dead.assign(&partition).await.expect("possible");
+    dead.assign(&partition).await.expect("assign succeeds");
     dead.seek_to_beginning(&partition).expect("assigned");
-    let letter =
-        tokio::time::timeout(WAIT_TIMEOUT, dead.recv()).await.expect("in time").expect("readable");
+    let letter = tokio::time::timeout(WAIT_TIMEOUT, dead.recv())
+        .await
+        .expect("no timeout")
+        .expect("the read succeeds");
     assert_eq!(letter.value_str(), Some("bad"));
     assert!(letter.headers.iter().any(|header| header.key_text() == "__streams.errors.message"));
     assert!(streams.close(WAIT_TIMEOUT).await);
@@ -351,21 +369,21 @@ async fn refused_records_become_dead_letters() {
 #[tokio::test]
 async fn threads_that_panic_are_replaced_and_others_come_and_go() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let config = config(&node, &state, &[]);
     let has_panicked = AtomicBool::new(false);
     let topology = checked_word_count(&config, move |line| {
         assert!(line != "bad" || has_panicked.swap(true, Ordering::Relaxed), "the first bad line");
         Ok(line.to_owned())
     });
-    let streams = KafkaStreams::new(&topology, config).expect("valid");
+    let streams = KafkaStreams::new(&topology, config).expect("the config is valid");
     let replace = |_: &ottla_streams::Error| ExceptionResponse::ReplaceThread;
     streams.set_uncaught_exception_handler(replace).expect("not started");
-    streams.start().expect("started");
+    streams.start().expect("startup succeeds");
     write(&node, ["good", "bad", "good"]).await;
     let mut counts = Counts::of(&node).await;
     counts.read_to(&[("good", 2), ("bad", 1)]).await;
-    assert!(streams.add_stream_thread().expect("started").is_some());
+    assert!(streams.add_stream_thread().expect("startup succeeds").is_some());
     assert_eq!(streams.metadata_for_local_threads().len(), 2);
     assert!(streams.remove_stream_thread().await.is_some());
     write(&node, ["good"]).await;
@@ -376,34 +394,39 @@ async fn threads_that_panic_are_replaced_and_others_come_and_go() {
 #[tokio::test]
 async fn instances_end_together_if_a_handler_asks_for_it() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let mut instances = Vec::new();
     for state in &folders {
         let config = config(&node, state, &[]);
-        let streams =
-            KafkaStreams::new(&checked_word_count(&config, refuse_bad), config).expect("valid");
+        let streams = KafkaStreams::new(&checked_word_count(&config, refuse_bad), config)
+            .expect("the config is valid");
         let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
         streams.set_uncaught_exception_handler(end_all).expect("not started");
-        streams.start().expect("started");
-        streams.wait_for(State::Running).await.expect("running");
+        streams.start().expect("startup succeeds");
+        streams.wait_for(State::Running).await.expect("it is running");
         instances.push(streams);
     }
     write(&node, ["bad"]).await;
     for streams in &instances {
         let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Error));
-        ended.await.expect("in time").expect("ended with an error");
+        ended.await.expect("no timeout").expect("ended with an error");
     }
 }
 
 #[tokio::test]
 async fn global_tables_are_read_by_all_tasks() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     node.create("names", 2).await;
-    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
+    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
     for (key, name) in [("a", "Ada"), ("b", "Bob")] {
         let record = ProducerRecord::new("names", name).with_key(key);
-        producer.send(record).await.expect("taken").await.expect("written");
+        producer
+            .send(record)
+            .await
+            .expect("the record is queued")
+            .await
+            .expect("the write succeeds");
     }
     let config = config(&node, &state, &[]);
     let builder = StreamsBuilder::new(&config);
@@ -415,8 +438,9 @@ async fn global_tables_are_read_by_all_tasks() {
         .map_values(|_| 1_i64)
         .to("words");
     write(&node, ["a", "b", "c", "a"]).await;
-    let streams = KafkaStreams::new(&builder.build().expect("a topology"), config).expect("valid");
-    streams.start().expect("started");
+    let streams = KafkaStreams::new(&builder.build().expect("the topology is valid"), config)
+        .expect("the config is valid");
+    streams.start().expect("startup succeeds");
     let mut counts = Counts::of(&node).await;
     counts
         .read_until(|words| {

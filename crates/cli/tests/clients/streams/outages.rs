@@ -46,7 +46,7 @@ async fn outlast(node: &mut Node, streams: &KafkaStreams, counts: &mut Counts) -
 #[tokio::test]
 async fn outages_end_no_application() {
     let mut node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let streams = running(&node, &state, &IMPATIENT).await;
     let mut counts = Counts::of(&node).await;
     let total = outlast(&mut node, &streams, &mut counts).await;
@@ -63,7 +63,7 @@ async fn outages_end_no_application() {
 #[tokio::test]
 async fn transactions_resume_after_an_outage() {
     let mut node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let settings: Vec<_> = [&IMPATIENT[..], &[("processing.guarantee", "exactly_once_v2")]]
         .concat()
         .into_iter()
@@ -83,11 +83,12 @@ async fn transactions_resume_after_an_outage() {
 async fn applications_can_start_before_the_cluster() {
     for guarantee in ["at_least_once", "exactly_once_v2"] {
         let mut node = node().await;
-        let state = TempDir::new().expect("a folder");
+        let state = TempDir::new().expect("temp dir is created");
         node.create("names", 1).await;
         let name = ProducerRecord::new("names", "Ada").with_key("a");
-        let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
-        producer.send(name).await.expect("taken").await.expect("written");
+        let producer =
+            Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
+        producer.send(name).await.expect("the record is queued").await.expect("the write succeeds");
         write(&node, ["a"]).await;
         node.stop();
 
@@ -106,9 +107,9 @@ async fn applications_can_start_before_the_cluster() {
             .count()
             .to_stream()
             .to("words");
-        let streams =
-            KafkaStreams::new(&builder.build().expect("a topology"), config).expect("valid");
-        streams.start().expect("started");
+        let streams = KafkaStreams::new(&builder.build().expect("the topology is valid"), config)
+            .expect("the config is valid");
+        streams.start().expect("startup succeeds");
         lasts(&streams, |state| state == State::Rebalancing).await;
         node.start_again();
         Counts::of(&node).await.read_to(&[("Ada", 1)]).await;

@@ -7,14 +7,14 @@ use super::*;
 #[tokio::test]
 async fn running_tasks_follow_the_topics_of_their_pattern() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let config =
         config(&node, &state, &[("metadata.max.age.ms", "200"), ("commit.interval.ms", "1000")]);
     let builder = StreamsBuilder::new(&config);
     let all: KStream<Option<String>, String> =
         builder.stream(TopicSelection::Pattern("in-.*".to_owned()));
     all.map(|_, number| (number.to_owned(), 1_i64)).to("words");
-    let streams = started(&builder.build().expect("a topology"), config).await;
+    let streams = started(&builder.build().expect("the topology is valid"), config).await;
     let mut counts = Counts::of(&node).await;
     // No topic matches yet.
     assert!(tasks(&streams).is_empty());
@@ -42,6 +42,6 @@ async fn running_tasks_follow_the_topics_of_their_pattern() {
     assert!(counts.words.values().all(|times| times.len() == 1), "{:?}", counts.words);
     // Tasks also process records during a rebalance.
     let running = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
-    running.await.expect("in time").expect("running");
+    running.await.expect("no timeout").expect("it is running");
     assert!(streams.close(WAIT_TIMEOUT).await);
 }

@@ -24,15 +24,15 @@ fn value(metrics: &[Metric], group: &str, name: &str) -> f64 {
 #[tokio::test]
 async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let streams = running(&node, &state, &[("metrics.recording.level", "DEBUG")]).await;
     write(&node, ["a b a", "c a"]).await;
     Counts::of(&node).await.read_to(&[("a", 3), ("b", 1), ("c", 1)]).await;
 
     let counts: ReadOnlyKeyValueStore<String, i64> = streams.get_store("counts").expect("a store");
-    assert_eq!(counts.get("a").expect("readable"), Some(3));
-    assert_eq!(counts.get("d").expect("readable"), None);
-    let mut rows = counts.range(Some("b".to_owned()), None).expect("readable");
+    assert_eq!(counts.get("a").expect("the read succeeds"), Some(3));
+    assert_eq!(counts.get("d").expect("the read succeeds"), None);
+    let mut rows = counts.range(Some("b".to_owned()), None).expect("the read succeeds");
     rows.sort();
     assert_eq!(rows, [("b".to_owned(), 1), ("c".to_owned(), 1)]);
     let windows = streams.get_store::<ReadOnlyWindowStore<String, i64>>("counts");
@@ -40,12 +40,13 @@ async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
     assert!(streams.store("nothing").is_err());
 
     let request = StateQueryRequest::in_store("counts", KeyQuery::<String, i64>::with_key("a"));
-    let found = streams.query(&request.clone().require_active()).expect("answered");
+    let found = streams.query(&request.clone().require_active()).expect("the server responds");
     assert_eq!(found.partition_results.len(), 2);
     let answers = found.partition_results.values().filter_map(|answer| answer.clone().ok()?);
     assert_eq!(answers.collect::<Vec<_>>(), [3]);
     let bound = PositionBound::at(found.position.clone());
-    let again = streams.query(&request.clone().with_position_bound(bound)).expect("answered");
+    let again =
+        streams.query(&request.clone().with_position_bound(bound)).expect("the server responds");
     assert!(again.partition_results.values().all(Result::is_ok));
     let topic = "word-count-counts-repartition";
     let later = (0..2).fold(found.position, |position, partition| {
@@ -53,19 +54,23 @@ async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
     });
     let ahead =
         request.clone().with_position_bound(PositionBound::at(later)).with_partitions([0, 7]);
-    let refused = streams.query(&ahead).expect("answered").partition_results;
+    let refused = streams.query(&ahead).expect("the server responds").partition_results;
     let reasons = refused.values().map(|answer| answer.as_ref().expect_err("no answer").reason);
     assert_eq!(
         reasons.collect::<Vec<_>>(),
         [FailureReason::NotUpToBound, FailureReason::NotPresent]
     );
     let wrong = WindowKeyQuery::<String, i64>::with_key_and_window_start_range("a", 0, 9);
-    let wrong = streams.query(&StateQueryRequest::in_store("counts", wrong)).expect("answered");
+    let wrong =
+        streams.query(&StateQueryRequest::in_store("counts", wrong)).expect("the server responds");
     let failure = wrong.partition_results[&0].clone().expect_err("another kind of store");
     assert_eq!(failure.reason, FailureReason::UnknownQueryType);
     let all = StateQueryRequest::in_store("counts", RangeQuery::<String, i64>::with_no_bounds());
-    let all = streams.query(&all).expect("answered").partition_results;
-    assert_eq!(all.into_values().map(|rows| rows.expect("readable").len()).sum::<usize>(), 3);
+    let all = streams.query(&all).expect("the server responds").partition_results;
+    assert_eq!(
+        all.into_values().map(|rows| rows.expect("the read succeeds").len()).sum::<usize>(),
+        3
+    );
 
     let metrics = streams.metrics();
     assert_eq!(value(&metrics, "stream-thread-metrics", "process-total"), 7.0);
@@ -79,7 +84,7 @@ async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
 #[tokio::test]
 async fn thread_keeps_processing_while_rows_are_iterated() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let streams = running(&node, &state, &[]).await;
     let words: Vec<_> = (0..3000).map(|number| format!("word{number}")).collect();
     write(
@@ -96,16 +101,16 @@ async fn thread_keeps_processing_while_rows_are_iterated() {
     counts.read_until(|counts| counts.len() == words.len()).await;
 
     let store = streams.store("counts").expect("a store");
-    assert_eq!(store.partitions().expect("readable"), [0, 1].into());
-    let mut rows = store.iter().expect("readable");
-    let first = rows.next().expect("a row").expect("readable");
+    assert_eq!(store.partitions().expect("the read succeeds"), [0, 1].into());
+    let mut rows = store.iter().expect("the read succeeds");
+    let first = rows.next().expect("a row").expect("the read succeeds");
     write(&node, ["later"]).await;
     counts.read_until(|counts| counts.contains_key("later")).await;
     let key = |(key, _): (Value, _)| key.get::<String>().expect("a word").clone();
-    let rest = rows.map(|row| key(row.expect("readable")));
+    let rest = rows.map(|row| key(row.expect("the read succeeds")));
     let mut read: Vec<_> = std::iter::once(key(first)).chain(rest).collect();
     read.retain(|word| word != "later");
-    let mut all: Vec<_> = store.all().expect("readable").into_iter().map(key).collect();
+    let mut all: Vec<_> = store.all().expect("the read succeeds").into_iter().map(key).collect();
     all.retain(|word| word != "later");
     assert_eq!(read, all);
     assert_eq!(read.len(), words.len());
@@ -135,19 +140,19 @@ impl StandbyUpdateListener for Seen {
 #[tokio::test]
 async fn copies_of_stores_can_be_read_and_followed() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let first = running(&node, &folders[0], &[("num.standby.replicas", "1")]).await;
     write(&node, ["a b c d"; 5]).await;
     let mut counts = Counts::of(&node).await;
     counts.read_to(&[("a", 5), ("b", 5), ("c", 5), ("d", 5)]).await;
 
     let config = config(&node, &folders[1], &[("num.standby.replicas", "1")]);
-    let second = KafkaStreams::new(&word_count(&config), config).expect("valid");
+    let second = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
     let seen = Seen::default();
     second.set_global_state_restore_listener(seen.clone()).expect("not started");
     second.set_standby_update_listener(seen.clone()).expect("not started");
-    second.start().expect("started");
-    second.wait_for(State::Running).await.expect("running");
+    second.start().expect("startup succeeds");
+    second.wait_for(State::Running).await.expect("it is running");
     let stale = StoreQueryParameters::from_name("counts").enable_stale_stores();
     let begun = Instant::now();
     loop {

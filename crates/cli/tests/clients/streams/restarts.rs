@@ -19,7 +19,7 @@ const STEADY: (&str, &str) = ("commit.interval.ms", "600000");
 #[tokio::test]
 async fn offsets_of_tasks_that_stay_outlast_a_rebalance() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let mut counts = Counts::of(&node).await;
     // Commits happen only during the rebalance and at shutdown.
     let first = running(&node, &folders[0], &[STEADY]).await;
@@ -50,19 +50,22 @@ fn windowed(
 ) -> Topology {
     let builder = StreamsBuilder::new(config);
     let lines: KStream<Option<String>, String> = builder.stream("lines");
-    let windows = TimeWindows::of_size_with_no_grace(10_000_i64).expect("valid");
+    let windows = TimeWindows::of_size_with_no_grace(10_000_i64).expect("the input is valid");
     let counts = lines.group_by(|_, _| "all".to_owned()).windowed_by(windows).emit_strategy(emit);
     after(counts.count()).to_stream_with_key(|key, _| key.window.start.to_string()).to("words");
-    builder.build().expect("a topology")
+    builder.build().expect("the topology is valid")
 }
 
 #[tokio::test]
 async fn suppressed_results_come_after_a_restart() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let config = config(&node, &state, &[]);
     let topology = windowed(&config, EmitStrategy::OnWindowUpdate, |counts| {
-        counts.suppress(Suppressed::until_window_closes(BufferConfig::unbounded()).expect("valid"))
+        counts.suppress(
+            Suppressed::until_window_closes(BufferConfig::unbounded())
+                .expect("the config is valid"),
+        )
     });
     let mut counts = Counts::of(&node).await;
     let streams = started(&topology, config.clone()).await;
@@ -87,17 +90,17 @@ async fn committed(node: &Node) -> i64 {
         .admin()
         .list_group_offsets("word-count", None)
         .await
-        .expect("answered")
+        .expect("the server responds")
         .into_iter()
         .filter(|(key, _)| key.topic.ends_with("-repartition"))
-        .filter_map(|(_, committed)| committed.expect("known"));
+        .filter_map(|(_, committed)| committed.expect("the lookup succeeds"));
     offsets.map(|committed| committed.offset).sum()
 }
 
 #[tokio::test]
 async fn final_results_come_once_across_restarts() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let interval = ("__emit.interval.ms.kstreams.windowed.aggregation__", "0");
     let config = config(&node, &state, &[interval]);
     let topology = windowed(&config, EmitStrategy::OnWindowClose, |counts| counts);
@@ -115,15 +118,20 @@ async fn final_results_come_once_across_restarts() {
 #[tokio::test]
 async fn in_memory_global_stores_are_reloaded() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let config = config(&node, &state, &[]);
     let builder = StreamsBuilder::new(&config);
-    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
+    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
     let lines: KStream<Option<String>, String> = builder.stream("lines");
     for (topic, store_type) in [("disk", StoreType::Persistent), ("memory", StoreType::InMemory)] {
         node.create(topic, 1).await;
         let record = ProducerRecord::new(topic, topic).with_key("a");
-        producer.send(record).await.expect("taken").await.expect("written");
+        producer
+            .send(record)
+            .await
+            .expect("the record is queued")
+            .await
+            .expect("the write succeeds");
         let store = Materialized { store_type: Some(store_type), ..Materialized::named(topic) };
         let table: GlobalKTable<String, String> =
             builder.global_table_with(topic, Consumed::default(), store);
@@ -132,7 +140,7 @@ async fn in_memory_global_stores_are_reloaded() {
             .map(|_, name| (name.to_owned(), 1_i64))
             .to("words");
     }
-    let topology = builder.build().expect("a topology");
+    let topology = builder.build().expect("the topology is valid");
     let mut counts = Counts::of(&node).await;
     for run in 1..=2 {
         let streams = started(&topology, config.clone()).await;
@@ -152,7 +160,7 @@ async fn global_stores_are_reset_when_their_topic_is_recreated() {
     const TOPICS: [(&str, StoreType); 2] =
         [("disk", StoreType::Persistent), ("memory", StoreType::InMemory)];
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let config = config(&node, &state, &[("metadata.max.age.ms", "200")]);
     let builder = StreamsBuilder::new(&config);
     let lines: KStream<Option<String>, String> = builder.stream("lines");
@@ -164,15 +172,21 @@ async fn global_stores_are_reset_when_their_topic_is_recreated() {
             .join_global_table(&table, |_, line| line.to_owned(), |_, name| name.to_owned())
             .to("words");
     }
-    let topology = builder.build().expect("a topology");
+    let topology = builder.build().expect("the topology is valid");
     // Each topic has more records than the one before it.
     let write = async |key: &str, records: usize| {
-        let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
+        let producer =
+            Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
         for (topic, _) in TOPICS {
             node.create(topic, 1).await;
             for _ in 0..records {
                 let record = ProducerRecord::new(topic, topic).with_key(key.to_owned());
-                producer.send(record).await.expect("taken").await.expect("written");
+                producer
+                    .send(record)
+                    .await
+                    .expect("the record is queued")
+                    .await
+                    .expect("the write succeeds");
             }
         }
     };
@@ -185,7 +199,8 @@ async fn global_stores_are_reset_when_their_topic_is_recreated() {
         let begun = Instant::now();
         for (topic, _) in TOPICS {
             let keys = || -> Vec<String> {
-                let rows = streams.store(topic).and_then(|store| store.all()).expect("readable");
+                let rows =
+                    streams.store(topic).and_then(|store| store.all()).expect("the read succeeds");
                 rows.iter().filter_map(|(key, _)| key.get::<String>().cloned()).collect()
             };
             while keys() != [key] {
@@ -214,9 +229,9 @@ async fn open_transaction(node: &Node, count: i64) -> Producer {
         transactional_id: Some("earlier-owner".to_owned()),
         ..ProducerConfig::new(&node.address)
     };
-    let producer = Producer::new(config).expect("valid");
+    let producer = Producer::new(config).expect("the config is valid");
     producer.init_transactions().await.expect("a producer id");
-    producer.begin_transaction().expect("begun");
+    producer.begin_transaction().expect("the transaction begins");
     let record = ProducerRecord {
         partition: Some(partition_for_key(b"a", 2)),
         ..ProducerRecord::new(
@@ -225,14 +240,14 @@ async fn open_transaction(node: &Node, count: i64) -> Producer {
         )
     };
     let record = record.with_key("a");
-    producer.send(record).await.expect("taken").await.expect("written");
+    producer.send(record).await.expect("the record is queued").await.expect("the write succeeds");
     producer
 }
 
 #[tokio::test]
 async fn stores_have_the_last_transaction_of_an_earlier_owner() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let settings = [("processing.guarantee", "exactly_once_v2")];
     let mut counts = Counts::of(&node).await;
     let streams = running(&node, &state, &settings).await;
@@ -244,13 +259,13 @@ async fn stores_have_the_last_transaction_of_an_earlier_owner() {
     // marker yet.
     let owner = open_transaction(&node, 41).await;
     let config = config(&node, &state, &settings);
-    let streams = KafkaStreams::new(&word_count(&config), config).expect("valid");
-    streams.start().expect("started");
+    let streams = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
+    streams.start().expect("startup succeeds");
     write(&node, ["a"]).await;
     for _ in 0..10 {
         counts.read_on().await;
     }
-    owner.commit_transaction().await.expect("committed");
+    owner.commit_transaction().await.expect("the commit succeeds");
     counts.read_to(&[("a", 42)]).await;
     assert_eq!(counts.words["a"], [1, 42]);
     assert!(streams.close(WAIT_TIMEOUT).await);
@@ -259,7 +274,7 @@ async fn stores_have_the_last_transaction_of_an_earlier_owner() {
 #[tokio::test]
 async fn promoted_standbys_have_the_last_transaction_of_the_active_task() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let settings = |server| {
         [
             ("processing.guarantee", "exactly_once_v2"),
@@ -277,7 +292,8 @@ async fn promoted_standbys_have_the_last_transaction_of_the_active_task() {
     let active = loop {
         assert!(begun.elapsed() < WAIT_TIMEOUT);
         counts.read_on().await;
-        let found = first.query_metadata_for_key("counts", &key).await.expect("answered");
+        let found =
+            first.query_metadata_for_key("counts", &key).await.expect("the server responds");
         if let Some(found) = found.filter(|found| found.standby_hosts.len() == 1) {
             break found.active_host.port;
         }
@@ -289,7 +305,7 @@ async fn promoted_standbys_have_the_last_transaction_of_the_active_task() {
     for _ in 0..10 {
         counts.read_on().await;
     }
-    owner.commit_transaction().await.expect("committed");
+    owner.commit_transaction().await.expect("the commit succeeds");
     counts.read_to(&[("a", 42)]).await;
     assert_eq!(counts.words["a"], [1, 42]);
     assert!(standby.close(WAIT_TIMEOUT).await);
@@ -315,7 +331,7 @@ impl Processor<Option<String>, String, String, i64> for Clock {
 #[tokio::test]
 async fn promoted_standbys_keep_the_stream_time() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let mut instances = Vec::new();
     for state in &folders {
         let config = config(&node, state, &[("num.standby.replicas", "1")]);
@@ -324,7 +340,7 @@ async fn promoted_standbys_keep_the_stream_time() {
         builder.add_state_store(&Stores::builder_of::<String, i64>(times));
         let lines: KStream<Option<String>, String> = builder.stream("lines");
         lines.process(|| Clock, &["times"]).to("words");
-        instances.push(started(&builder.build().expect("a topology"), config).await);
+        instances.push(started(&builder.build().expect("the topology is valid"), config).await);
     }
     let mut counts = Counts::of(&node).await;
     node.write("lines", 0, 49..50).await;
@@ -353,7 +369,7 @@ async fn promoted_standbys_keep_the_stream_time() {
 #[tokio::test]
 async fn threads_that_miss_a_rebalance_count_exactly_once() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let exactly_once = ("processing.guarantee", "exactly_once_v2");
     let settings = [
         exactly_once,
@@ -384,8 +400,8 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
     write(&node, ["slow"]).await;
 
     let config = config(&node, &folders[1], &[exactly_once]);
-    let other = KafkaStreams::new(&word_count(&config), config).expect("valid");
-    other.start().expect("started");
+    let other = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
+    other.start().expect("startup succeeds");
     while tasks(&other).len() != 4 {
         assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", tasks(&other));
         tokio::task::yield_now().await;
@@ -408,7 +424,7 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
 #[tokio::test]
 async fn latest_is_decided_once() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let settings = [("auto.offset.reset", "latest"), STEADY];
     let mut counts = Counts::of(&node).await;
     assert!(running(&node, &state, &settings).await.close(WAIT_TIMEOUT).await);
@@ -427,34 +443,34 @@ fn passed_on(config: &StreamsConfig) -> Topology {
         Consumed { offset_reset_policy: Some(AutoOffsetReset::Earliest), ..Consumed::default() };
     let lines: KStream<Option<String>, String> = builder.stream_with("lines", earliest);
     lines.map(|_, line| (line.to_owned(), 1_i64)).to("words");
-    builder.build().expect("a topology")
+    builder.build().expect("the topology is valid")
 }
 
 #[tokio::test]
 async fn first_offsets_are_waited_for_while_their_transaction_is_open() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     node.write("lines", 0, 0..3).await;
     let owner = ProducerConfig {
         transactional_id: Some("earlier-owner".to_owned()),
         ..ProducerConfig::new(&node.address)
     };
-    let owner = Producer::new(owner).expect("valid");
+    let owner = Producer::new(owner).expect("the config is valid");
     owner.init_transactions().await.expect("a producer id");
-    owner.begin_transaction().expect("begun");
+    owner.begin_transaction().expect("the transaction begins");
     let offset = OffsetAndMetadata { offset: 3, ..OffsetAndMetadata::default() };
     let offsets = [(TopicPartition::new("lines", 0), offset)];
     let group = GroupMetadata::new("word-count");
-    owner.send_offsets_to_transaction(&offsets, &group).await.expect("taken");
+    owner.send_offsets_to_transaction(&offsets, &group).await.expect("the write is accepted");
 
     let config = config(&node, &state, &[("processing.guarantee", "exactly_once_v2")]);
-    let streams = KafkaStreams::new(&passed_on(&config), config).expect("valid");
-    streams.start().expect("started");
+    let streams = KafkaStreams::new(&passed_on(&config), config).expect("the config is valid");
+    streams.start().expect("startup succeeds");
     let mut counts = Counts::of(&node).await;
     for _ in 0..10 {
         counts.read_on().await;
     }
-    owner.commit_transaction().await.expect("committed");
+    owner.commit_transaction().await.expect("the commit succeeds");
     node.write("lines", 0, 3..4).await;
     counts.read_to(&[("3", 1)]).await;
     assert_eq!(counts.order, ["3"]);
@@ -464,7 +480,7 @@ async fn first_offsets_are_waited_for_while_their_transaction_is_open() {
 #[tokio::test]
 async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
     let node = node().await;
-    let folders = [(); 3].map(|()| TempDir::new().expect("a folder"));
+    let folders = [(); 3].map(|()| TempDir::new().expect("temp dir is created"));
     let settings = [
         ("processing.guarantee", "exactly_once_v2"),
         ("producer.transaction.timeout.ms", "1500"),
@@ -472,10 +488,11 @@ async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
     ];
     let configs = folders.each_ref().map(|state| config(&node, state, &settings));
     let [first, second] = [0, 1].map(|number: usize| {
-        KafkaStreams::new(&passed_on(&configs[number]), configs[number].clone()).expect("valid")
+        KafkaStreams::new(&passed_on(&configs[number]), configs[number].clone())
+            .expect("the config is valid")
     });
-    first.start().expect("started");
-    second.start().expect("started");
+    first.start().expect("startup succeeds");
+    second.start().expect("startup succeeds");
     let mut counts = Counts::of(&node).await;
     let begun = Instant::now();
     while tasks(&first).len() != 1 || tasks(&second).len() != 1 {
@@ -484,11 +501,13 @@ async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
     }
     // The instance closes without leaving the group.
     assert!(second.close_with(CloseOptions::timeout(WAIT_TIMEOUT).remain_in_group()).await);
-    let third = KafkaStreams::new(&passed_on(&configs[2]), configs[2].clone()).expect("valid");
-    third.start().expect("started");
+    let third = KafkaStreams::new(&passed_on(&configs[2]), configs[2].clone())
+        .expect("the config is valid");
+    third.start().expect("startup succeeds");
     let admin = node.admin();
     loop {
-        let (groups, _) = admin.list_groups(&Default::default()).await.expect("answered");
+        let (groups, _) =
+            admin.list_groups(&Default::default()).await.expect("the server responds");
         if groups.iter().any(|group| group.state == "PreparingRebalance") {
             break;
         }

@@ -19,16 +19,16 @@ use super::*;
 /// Starts an instance that is expected to fail, and returns its error.
 async fn refusal(node: &Node, state: &TempDir) -> ottla_streams::Error {
     let config = config(node, state, &[]);
-    let streams = KafkaStreams::new(&word_count(&config), config).expect("valid");
-    streams.start().expect("started");
+    let streams = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
+    streams.start().expect("startup succeeds");
     let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
-    ended.await.expect("in time").expect_err("it cannot run")
+    ended.await.expect("no timeout").expect_err("it cannot run")
 }
 
 #[tokio::test]
 async fn a_state_directory_serves_one_instance() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let streams = running(&node, &state, &[]).await;
     let config = config(&node, &state, &[]);
     let refused = KafkaStreams::new(&word_count(&config), config).err().expect("in use");
@@ -39,7 +39,7 @@ async fn a_state_directory_serves_one_instance() {
 #[tokio::test]
 async fn internal_topics_with_wrong_partitions_are_named() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     node.create("word-count-counts-changelog", 5).await;
     let error = refusal(&node, &state).await;
     let expected = "word-count-counts-changelog has invalid partitions: expected: 2; actual: 5";
@@ -49,7 +49,7 @@ async fn internal_topics_with_wrong_partitions_are_named() {
 #[tokio::test]
 async fn missing_source_topics_are_named() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     node.delete("lines").await;
     let error = refusal(&node, &state).await;
     assert_eq!(error.kind(), ErrorKind::MissingSourceTopic);
@@ -94,19 +94,19 @@ async fn jvm(node: &Node) -> Consumer {
         heartbeat_interval: Duration::from_millis(100),
         ..ConsumerConfig::new(&node.address, Some("word-count"))
     };
-    let mut jvm = Consumer::with_assignor(config, Arc::new(Jvm)).expect("valid");
-    jvm.subscribe(["lines"]).await.expect("possible");
+    let mut jvm = Consumer::with_assignor(config, Arc::new(Jvm)).expect("the config is valid");
+    jvm.subscribe(["lines"]).await.expect("subscribe succeeds");
     write(node, ["a"]).await;
-    let record = tokio::time::timeout(WAIT_TIMEOUT, jvm.recv()).await.expect("in time");
-    assert_eq!(record.expect("readable").value_str(), Some("a"));
+    let record = tokio::time::timeout(WAIT_TIMEOUT, jvm.recv()).await.expect("no timeout");
+    assert_eq!(record.expect("the read succeeds").value_str(), Some("a"));
     jvm
 }
 
 #[tokio::test]
 async fn instances_wait_for_the_sessions_of_stopped_ones_of_the_jvm() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
-    jvm(&node).await.close_and_remain_in_group(WAIT_TIMEOUT).await.expect("closed");
+    let state = TempDir::new().expect("temp dir is created");
+    jvm(&node).await.close_and_remain_in_group(WAIT_TIMEOUT).await.expect("close succeeds");
     write(&node, ["b"]).await;
     let streams = running(&node, &state, &[]).await;
     let mut counts = Counts::of(&node).await;
@@ -118,20 +118,20 @@ async fn instances_wait_for_the_sessions_of_stopped_ones_of_the_jvm() {
 #[tokio::test]
 async fn instances_of_the_jvm_keep_their_group() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let mut jvm = jvm(&node).await;
 
     let error = refusal(&node, &state).await;
     assert!(error.message().contains("Kafka Streams for the JVM"), "{error:?}");
     write(&node, ["b"]).await;
-    let record = tokio::time::timeout(WAIT_TIMEOUT, jvm.recv()).await.expect("in time");
-    assert_eq!(record.expect("readable").value_str(), Some("b"));
+    let record = tokio::time::timeout(WAIT_TIMEOUT, jvm.recv()).await.expect("no timeout");
+    assert_eq!(record.expect("the read succeeds").value_str(), Some("b"));
 }
 
 #[tokio::test]
 async fn idle_tasks_wait_for_the_records_of_all_topics() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     node.create("other", 1).await;
     node.create("merged", 1).await;
     let config = config(&node, &state, &[("max.task.idle.ms", "60000")]);
@@ -139,9 +139,10 @@ async fn idle_tasks_wait_for_the_records_of_all_topics() {
     let topics = ["merged", "other"];
     let all: KStream<Option<String>, String> = builder.stream(topics);
     all.map(|_, time| (time.to_owned(), 1_i64)).to("words");
-    let streams = KafkaStreams::new(&builder.build().expect("a topology"), config).expect("valid");
-    streams.start().expect("started");
-    streams.wait_for(State::Running).await.expect("running");
+    let streams = KafkaStreams::new(&builder.build().expect("the topology is valid"), config)
+        .expect("the config is valid");
+    streams.start().expect("startup succeeds");
+    streams.wait_for(State::Running).await.expect("it is running");
     // Each value is the record's number; timestamps follow from it.
     node.write("merged", 0, 1..2).await;
     let mut counts = Counts::of(&node).await;
@@ -157,7 +158,7 @@ async fn idle_tasks_wait_for_the_records_of_all_topics() {
 #[tokio::test]
 async fn offsets_are_committed_in_their_interval_and_when_the_instance_closes() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let settings = [("commit.interval.ms", "600000"), ("statestore.cache.max.bytes", "1000000")];
     let streams = running(&node, &state, &settings).await;
     write(&node, ["a a a"]).await;
@@ -165,7 +166,11 @@ async fn offsets_are_committed_in_their_interval_and_when_the_instance_closes() 
     let store = streams.store("counts").expect("a store");
     let key = Value::new("a".to_owned());
     // The cache holds the counts back until the commit.
-    while store.get(&key).expect("readable").is_none_or(|row| row.value.get() != Some(&3_i64)) {
+    while store
+        .get(&key)
+        .expect("the read succeeds")
+        .is_none_or(|row| row.value.get() != Some(&3_i64))
+    {
         assert!(begun.elapsed() < WAIT_TIMEOUT);
         tokio::task::yield_now().await;
     }
@@ -180,7 +185,7 @@ async fn offsets_are_committed_in_their_interval_and_when_the_instance_closes() 
 #[tokio::test]
 async fn paused_instances_stay_in_the_group_and_process_nothing() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let streams = running(&node, &state, &[]).await;
     streams.pause();
     write(&node, ["a"]).await;
@@ -200,7 +205,7 @@ async fn paused_instances_stay_in_the_group_and_process_nothing() {
 #[tokio::test]
 async fn partitioners_choose_among_the_partitions_of_the_topic() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     node.create("spread", 3).await;
     let config = config(&node, &state, &[]);
     let builder = StreamsBuilder::new(&config);
@@ -211,20 +216,22 @@ async fn partitioners_choose_among_the_partitions_of_the_topic() {
         _ => Some([partitions - 1].into()),
     };
     lines.partitioned_by(chosen).to("spread");
-    let streams = KafkaStreams::new(&builder.build().expect("a topology"), config).expect("valid");
-    streams.start().expect("started");
+    let streams = KafkaStreams::new(&builder.build().expect("the topology is valid"), config)
+        .expect("the config is valid");
+    streams.start().expect("startup succeeds");
     write(&node, ["one", "all"]).await;
-    let mut reader = Consumer::new(ConsumerConfig::new(&node.address, None)).expect("valid");
-    let partitions = reader.partitions_of("spread").await.expect("answered");
-    reader.assign(&partitions).await.expect("possible");
+    let mut reader =
+        Consumer::new(ConsumerConfig::new(&node.address, None)).expect("the config is valid");
+    let partitions = reader.partitions_of("spread").await.expect("the server responds");
+    reader.assign(&partitions).await.expect("assign succeeds");
     reader.seek_to_beginning(&partitions).expect("assigned");
     let mut found = BTreeSet::new();
     while found.len() < 4 {
         let record = tokio::time::timeout(WAIT_TIMEOUT, reader.recv())
             .await
-            .expect("in time")
-            .expect("readable");
-        found.insert((record.value_str().expect("text").to_owned(), record.partition));
+            .expect("no timeout")
+            .expect("the read succeeds");
+        found.insert((record.value_str().expect("valid text").to_owned(), record.partition));
     }
     let expected = [("all", 0), ("all", 1), ("all", 2), ("one", 2)];
     assert_eq!(found, expected.map(|(line, partition)| (line.to_owned(), partition)).into());
@@ -234,21 +241,22 @@ async fn partitioners_choose_among_the_partitions_of_the_topic() {
 #[tokio::test]
 async fn topics_can_be_read_from_an_age_on() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let hour = Duration::from_secs(3600);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
     let old = i64::try_from((now - 2 * hour).as_millis()).expect("a time");
-    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
+    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
     let old = ProducerRecord::new("lines", "old").with_timestamp(old);
-    producer.send(old).await.expect("taken").await.expect("written");
+    producer.send(old).await.expect("the record is queued").await.expect("the write succeeds");
     let config = config(&node, &state, &[]);
     let builder = StreamsBuilder::new(&config);
     let lines: KStream<Option<String>, String> = builder.stream("lines");
     lines.map(|_, line| (line.to_owned(), 1_i64)).to("words");
     builder.reset_offset_by_duration("lines", hour);
     write(&node, ["new"]).await;
-    let streams = KafkaStreams::new(&builder.build().expect("a topology"), config).expect("valid");
-    streams.start().expect("started");
+    let streams = KafkaStreams::new(&builder.build().expect("the topology is valid"), config)
+        .expect("the config is valid");
+    streams.start().expect("startup succeeds");
     let mut counts = Counts::of(&node).await;
     counts.read_to(&[("new", 1)]).await;
     write(&node, ["newer"]).await;
@@ -269,14 +277,14 @@ impl ErrorHandler for LeaveOut {
 #[tokio::test]
 async fn handlers_decide_about_records_that_are_too_large() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let settings = [("production.exception.handler", "LeaveOut"), ("max.request.size", "1000")];
     let mut config = config(&node, &state, &settings);
     config.register_handler("LeaveOut", Arc::new(LeaveOut));
     let builder = StreamsBuilder::new(&config);
     let lines: KStream<Option<String>, String> = builder.stream("lines");
     lines.map(|_, line| (line.to_owned(), 1_i64)).to("words");
-    let streams = started(&builder.build().expect("a topology"), config).await;
+    let streams = started(&builder.build().expect("the topology is valid"), config).await;
     write(&node, ["a", &"long".repeat(1000), "b"]).await;
     let mut counts = Counts::of(&node).await;
     counts.read_to(&[("a", 1), ("b", 1)]).await;
@@ -297,7 +305,7 @@ impl ErrorHandler for KeepAsLetter {
 #[tokio::test]
 async fn dead_letters_of_the_last_records_are_written() {
     let node = node().await;
-    let state = TempDir::new().expect("a folder");
+    let state = TempDir::new().expect("temp dir is created");
     let short = NewTopic {
         name: "short".to_owned(),
         partitions: Some(1),
@@ -305,7 +313,7 @@ async fn dead_letters_of_the_last_records_are_written() {
         ..NewTopic::default()
     };
     let created = node.admin().create_topics(&[short], CreateTopicsOptions::default()).await;
-    assert!(created.expect("answered").iter().all(|(_, outcome)| outcome.is_ok()));
+    assert!(created.expect("the server responds").iter().all(|(_, outcome)| outcome.is_ok()));
     node.create("dead", 1).await;
     // All records are sent when the instance closes.
     let settings = [
@@ -326,7 +334,7 @@ async fn dead_letters_of_the_last_records_are_written() {
         line.to_owned()
     });
     counted.to("short");
-    let streams = started(&builder.build().expect("a topology"), config).await;
+    let streams = started(&builder.build().expect("the topology is valid"), config).await;
     // The dead-letter record for the second line is also too large, so it is dropped.
     let long = "long".repeat(100);
     let longer = "long".repeat(2000);
@@ -337,11 +345,12 @@ async fn dead_letters_of_the_last_records_are_written() {
         tokio::task::yield_now().await;
     }
     assert!(streams.close(WAIT_TIMEOUT).await);
-    let mut letters = Consumer::new(ConsumerConfig::new(&node.address, None)).expect("valid");
+    let mut letters =
+        Consumer::new(ConsumerConfig::new(&node.address, None)).expect("the config is valid");
     let partition = [TopicPartition::new("dead", 0)];
-    assert_eq!(letters.end_offsets(&partition).await.expect("answered")[0].1, 1);
-    letters.assign(&partition).await.expect("possible");
+    assert_eq!(letters.end_offsets(&partition).await.expect("the server responds")[0].1, 1);
+    letters.assign(&partition).await.expect("assign succeeds");
     letters.seek_to_beginning(&partition).expect("assigned");
-    let letter = tokio::time::timeout(WAIT_TIMEOUT, letters.recv()).await.expect("in time");
-    assert_eq!(letter.expect("readable").value_str(), Some(&long[..]));
+    let letter = tokio::time::timeout(WAIT_TIMEOUT, letters.recv()).await.expect("no timeout");
+    assert_eq!(letter.expect("the read succeeds").value_str(), Some(&long[..]));
 }

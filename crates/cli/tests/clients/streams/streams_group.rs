@@ -28,12 +28,12 @@ async fn node(settings: &[&str]) -> Node {
 }
 
 fn folders<const COUNT: usize>() -> [TempDir; COUNT] {
-    [(); COUNT].map(|()| TempDir::new().expect("a folder"))
+    [(); COUNT].map(|()| TempDir::new().expect("temp dir is created"))
 }
 
 async fn described(node: &Node) -> DescribedGroup {
     let groups = node.admin().describe_streams_groups(&["word-count".to_owned()], false).await;
-    groups.expect("answered").remove(0).1.expect("a streams group").group
+    groups.expect("the server responds").remove(0).1.expect("a streams group").group
 }
 
 /// Reads counts until the instances are running with the given numbers of active tasks.
@@ -48,10 +48,10 @@ async fn settle(counts: &mut Counts, wanted: &[(&KafkaStreams, usize)]) {
 
 /// Starts an instance that is expected to fail, and returns its error.
 async fn refusal(topology: &Topology, config: StreamsConfig) -> ottla_streams::Error {
-    let streams = KafkaStreams::new(topology, config).expect("valid");
-    streams.start().expect("started");
+    let streams = KafkaStreams::new(topology, config).expect("the config is valid");
+    streams.start().expect("startup succeeds");
     let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
-    ended.await.expect("in time").expect_err("it cannot run")
+    ended.await.expect("no timeout").expect_err("it cannot run")
 }
 
 fn assert_counted_once(counts: &Counts, total: i64) {
@@ -111,7 +111,8 @@ async fn standbys_are_found_by_queries_and_take_over() {
         row.value.get::<i64>().copied()
     };
     loop {
-        let found = second.query_metadata_for_key("counts", &key).await.expect("answered");
+        let found =
+            second.query_metadata_for_key("counts", &key).await.expect("the server responds");
         let hosts = found.iter().flat_map(|one| one.standby_hosts.iter().chain([&one.active_host]));
         let ports: BTreeSet<i32> = hosts.map(|host| host.port).collect();
         if ports == [1, 2].into() && [&first, &second].map(rows) == [Some(10); 2] {
@@ -135,7 +136,7 @@ async fn standbys_are_found_by_queries_and_take_over() {
     write(&node, ["a b c d e f"]).await;
     counts.read_to(&["a", "b", "c", "d", "e", "f"].map(|word| (word, 11))).await;
     assert_counted_once(&counts, 11);
-    while second.metadata_for_all_streams_clients().expect("known").len() != 1 {
+    while second.metadata_for_all_streams_clients().expect("the lookup succeeds").len() != 1 {
         assert!(begun.elapsed() < WAIT_TIMEOUT);
         counts.read_on().await;
     }
@@ -292,13 +293,18 @@ async fn tasks_follow_topics_with_fewer_partitions_as_they_grow() {
     let lines: KStream<Option<String>, String> = builder.stream("lines");
     let all = lines.merge(&builder.stream("more"));
     all.select_key(|_, line| line.to_owned()).map_values(|_| 1_i64).to("words");
-    let streams = started(&builder.build().expect("a topology"), config).await;
+    let streams = started(&builder.build().expect("the topology is valid"), config).await;
     let mut counts = Counts::of(&node).await;
     node.grow("more", 3).await;
-    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
+    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
     for (partition, word) in (0..).zip(["a", "b", "c"]) {
         let record = ProducerRecord::new("more", word).with_partition(partition);
-        producer.send(record).await.expect("taken").await.expect("written");
+        producer
+            .send(record)
+            .await
+            .expect("the record is queued")
+            .await
+            .expect("the write succeeds");
     }
     counts.read_to(&[("a", 1), ("b", 1), ("c", 1)]).await;
     assert!(streams.close(WAIT_TIMEOUT).await);
@@ -332,13 +338,13 @@ async fn brokers_without_the_protocol_are_named() {
     let node = node(&without).await;
     let [state] = folders();
     let config = config(&node, &state, &[STREAMS]);
-    let streams = KafkaStreams::new(&word_count(&config), config).expect("valid");
+    let streams = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
     // The thread that should notify the group is also rejected.
     let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
     streams.set_uncaught_exception_handler(end_all).expect("not started");
-    streams.start().expect("started");
+    streams.start().expect("startup succeeds");
     let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
-    let error = ended.await.expect("in time").expect_err("it cannot run");
+    let error = ended.await.expect("no timeout").expect_err("it cannot run");
     assert!(error.message().contains("does not support the STREAMS group protocol"), "{error:?}");
 }
 
@@ -347,20 +353,20 @@ async fn a_handler_ends_all_instances_of_the_group() {
     let node = node(&LONG_SESSIONS).await;
     let [one, two] = folders();
     let config = config(&node, &one, &[STREAMS]);
-    let failing =
-        KafkaStreams::new(&checked_word_count(&config, refuse_bad), config).expect("valid");
+    let failing = KafkaStreams::new(&checked_word_count(&config, refuse_bad), config)
+        .expect("the config is valid");
     let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
     failing.set_uncaught_exception_handler(end_all).expect("not started");
-    failing.start().expect("started");
+    failing.start().expect("startup succeeds");
     let other = running(&node, &two, &[STREAMS]).await;
     settle(&mut Counts::of(&node).await, &[(&failing, 2), (&other, 2)]).await;
     let read = tasks(&failing).into_iter().find(|task| task.subtopology == 0);
     let record =
         ProducerRecord::new("lines", "bad").with_partition(read.expect("a task").partition);
-    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
-    producer.send(record).await.expect("taken").await.expect("written");
+    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
+    producer.send(record).await.expect("the record is queued").await.expect("the write succeeds");
     for streams in [failing, other] {
         let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Error));
-        ended.await.expect("in time").expect("ended with an error");
+        ended.await.expect("no timeout").expect("ended with an error");
     }
 }

@@ -70,14 +70,14 @@ pub fn transactional(count: i64, producer: Producer) -> Bytes {
 pub fn single(key: &Bytes, value: &Bytes) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(TIME, Some(key), Some(value), &[]).expect("one record");
-    builder.build().expect("nothing to compress").freeze()
+    builder.build().expect("the batch is uncompressed").freeze()
 }
 
 /// Returns a batch with this timestamp.
 pub fn timed(time: i64) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(time, Some(b"k"), Some(b"v"), &[]).expect("one small record");
-    builder.build().expect("nothing to compress").freeze()
+    builder.build().expect("the batch is uncompressed").freeze()
 }
 
 /// Returns a copy of the batch with `bytes` written at position `at`.

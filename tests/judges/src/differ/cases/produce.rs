@@ -79,7 +79,7 @@ fn good() -> Case {
         ];
         builder.append(TIME, None, None, &headers).expect("a small record");
         builder.append(TIME, Some(b""), Some(b""), &[]).expect("a small record");
-        builder.build().expect("nothing to compress").freeze()
+        builder.build().expect("the batch is uncompressed").freeze()
     });
     case.ask(BY_NAME, "two partitions", |_| {
         let mut request = request("produce-a", 1, Some(plain(1)));
@@ -297,7 +297,7 @@ fn limits() -> Case {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         let value = vec![b'x'; 1_100_000];
         builder.append(TIME, None, Some(&value), &[]).expect("one record");
-        builder.build().expect("nothing to compress").freeze()
+        builder.build().expect("the batch is uncompressed").freeze()
     });
     case
 }

@@ -95,14 +95,16 @@ impl<'a> Input<'a> {
 
     /// Writes one record to each partition, and commits the end offsets for a group of this phase and two others.
     pub async fn append_and_commit(&mut self) {
-        let producer = Producer::new(ProducerConfig::new(&self.node.address)).expect("valid");
+        let producer =
+            Producer::new(ProducerConfig::new(&self.node.address)).expect("the config is valid");
         let metadata = format!("phase {}", self.phase);
         let groups = ["always".to_owned(), format!("phase-{}", self.phase)];
         let mut offsets = Vec::new();
         for (partition, copy) in self.partitions() {
             let record = self.draw_record();
-            let delivery = producer.send(produced(&partition, &record)).await.expect("taken");
-            let offset = delivery.await.expect("written").offset + 1;
+            let delivery =
+                producer.send(produced(&partition, &record)).await.expect("the record is queued");
+            let offset = delivery.await.expect("the write succeeds").offset + 1;
             offsets.push((
                 partition,
                 OffsetAndMetadata { offset, leader_epoch: None, metadata: metadata.clone() },
@@ -117,8 +119,12 @@ impl<'a> Input<'a> {
         }
         // Groups of the console consumer are excluded by default.
         for group in groups.iter().map(String::as_str).chain(["console-consumer-1"]) {
-            let altered =
-                self.node.admin().alter_group_offsets(group, &offsets).await.expect("answered");
+            let altered = self
+                .node
+                .admin()
+                .alter_group_offsets(group, &offsets)
+                .await
+                .expect("the server responds");
             assert!(altered.iter().all(|(_, outcome)| outcome.is_ok()), "{altered:?}");
         }
     }
@@ -148,8 +154,12 @@ impl<'a> Input<'a> {
         }
         let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.to_owned() };
         let alteration = ConfigAlteration { resource, changes };
-        let altered =
-            self.node.admin().alter_configs(&[alteration], false).await.expect("answered");
+        let altered = self
+            .node
+            .admin()
+            .alter_configs(&[alteration], false)
+            .await
+            .expect("the server responds");
         assert!(altered.iter().all(|(_, outcome)| outcome.is_ok()), "{altered:?}");
         if let Some(copy) = copy {
             self.expected.configs.insert(copy.to_owned(), replicated);
@@ -190,16 +200,21 @@ impl<'a> Input<'a> {
             transactional_id: Some("input".to_owned()),
             ..ProducerConfig::new(&self.node.address)
         };
-        let producer = Producer::new(config).expect("valid");
-        producer.init_transactions().await.expect("possible");
+        let producer = Producer::new(config).expect("the config is valid");
+        producer.init_transactions().await.expect("the producer initializes");
         for transaction in 0..6 {
             let is_committed = transaction % 3 != 1;
-            producer.begin_transaction().expect("possible");
+            producer.begin_transaction().expect("the transaction begins");
             for (partition, copy) in self.partitions() {
                 let records: Vec<Record> =
                     (0..self.dice.below(30)).map(|_| self.draw_record()).collect();
                 for record in &records {
-                    drop(producer.send(produced(&partition, record)).await.expect("taken"));
+                    drop(
+                        producer
+                            .send(produced(&partition, record))
+                            .await
+                            .expect("the record is queued"),
+                    );
                 }
                 if is_committed && let Some(copy) = copy {
                     self.expected.records.entry(copy).or_default().extend(records);
@@ -207,9 +222,9 @@ impl<'a> Input<'a> {
             }
             producer.flush().await;
             if is_committed {
-                producer.commit_transaction().await.expect("committed");
+                producer.commit_transaction().await.expect("the commit succeeds");
             } else {
-                producer.abort_transaction().await.expect("aborted");
+                producer.abort_transaction().await.expect("the abort succeeds");
             }
         }
     }

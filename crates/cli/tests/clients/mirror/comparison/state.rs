@@ -161,7 +161,7 @@ async fn read_records(
         ("auto.offset.reset", "earliest"),
         ("isolation.level", "read_committed"),
     ]);
-    let mut consumer = Consumer::new(config.expect("valid"))?;
+    let mut consumer = Consumer::new(config.expect("the config is valid"))?;
     consumer.assign(partitions).await?;
     for (partition, end) in consumer.end_offsets(partitions).await? {
         while consumer.position(&partition).await? < end {

@@ -76,7 +76,7 @@ impl Random {
 async fn follow(database: Database) {
     let mut random = Random(SEED);
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     // MyISAM alters a table without waiting for the disk.
     database.sql("CREATE TABLE t (a INT, b INT, c INT, d INT, PRIMARY KEY (b, a)) ENGINE = MyISAM");

@@ -27,7 +27,7 @@ fn story(events: &Events) -> String {
 
 async fn follow(mut database: Database) {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     database.sql(
         "CREATE TABLE a (id INT PRIMARY KEY); INSERT INTO a VALUES (1), (2), (3), (4);
@@ -51,7 +51,7 @@ async fn follow(mut database: Database) {
     // history records the snapshot.
     request(&worker, "PUT", "/connectors/srv/stop", None);
     worker.wait_for_states("srv", "STOPPED");
-    let lost = Json::parse(LOST.as_bytes()).expect("JSON");
+    let lost = Json::parse(LOST.as_bytes()).expect("valid JSON");
     request(&worker, "PATCH", "/connectors/srv/offsets", Some(&lost));
     database.sql("DELETE FROM a WHERE id = 4");
     request(&worker, "PUT", "/connectors/srv/resume", None);

@@ -20,7 +20,7 @@ fn resume_inside(worker: &Worker, gtids: &str, more_members: &str) {
         r#"{{"offsets":[{{"partition":{{"server":"srv"}},"offset":{{"ts_sec":1,"file":"mysql-bin.000001","pos":99999,
             "gtids":"{gtids}","server_id":1,"event":2,"row":1{more_members}}}}}]}}"#
     );
-    let offset = Json::parse(offset.as_bytes()).expect("JSON");
+    let offset = Json::parse(offset.as_bytes()).expect("valid JSON");
     request(worker, "PATCH", "/connectors/srv/offsets", Some(&offset));
     request(worker, "PUT", "/connectors/srv/resume", None);
 }
@@ -47,7 +47,7 @@ async fn resume_on_another_server(database: &Database, node: &Node, worker: &Wor
 async fn offset_inside_a_transaction_skips_no_other_rows_on_mariadb() {
     let Some(database) = Database::mariadb(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let mut events = resume_on_another_server(&database, &node, &worker).await;
 
@@ -70,7 +70,7 @@ async fn offset_inside_a_transaction_skips_no_other_rows_on_mariadb() {
 async fn offset_inside_a_transaction_skips_no_other_rows_on_mysql() {
     let Some(database) = Database::mysql(&GTIDS) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     resume_on_another_server(&database, &node, &worker).await;
 }
@@ -79,7 +79,7 @@ async fn offset_inside_a_transaction_skips_no_other_rows_on_mysql() {
 async fn reconnecting_during_a_semi_synchronous_commit_waits_for_the_commit() {
     let Some(database) = Database::mysql(&GTIDS) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let mut events = Events::of(&node, "srv.inventory.t");
     database.sql("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)");

@@ -46,7 +46,7 @@ fn file(name: &str) -> String {
 }
 
 fn lines(name: &str) -> Vec<Json> {
-    file(name).lines().map(|line| Json::parse(line.as_bytes()).expect("JSON")).collect()
+    file(name).lines().map(|line| Json::parse(line.as_bytes()).expect("valid JSON")).collect()
 }
 
 /// Collects all leaf values by path.
@@ -143,7 +143,7 @@ async fn events_of_mysql_are_those_of_debezium() {
     let options = ["--gtid-mode=ON", "--enforce-gtid-consistency=ON"];
     let Some(database) = Database::mysql(&options) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     compare(&database, &node, &worker, &lines("mysql.jsonl")).await;
     // After a restart, the connector requests the log by GTID.
@@ -177,12 +177,12 @@ async fn events_of_mysql_are_those_of_debezium() {
 async fn events_of_mariadb_are_those_of_debezium_whose_offsets_and_history_are_taken_over() {
     let Some(database) = Database::mariadb(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let golden = lines("mariadb.jsonl");
     compare(&database, &node, &worker, &golden).await;
     let producer = ProducerConfig::from_pairs([("bootstrap.servers", node.address.as_str())]);
-    let producer = Producer::new(producer.expect("valid")).expect("an address");
+    let producer = Producer::new(producer.expect("the config is valid")).expect("an address");
     // Debezium stopped either in the middle of a statement's rows or after a column change.
     for (name, last) in
         [("within", r#"pairs c {"a":2,"#), ("behind", r#"golden - "ALTER TABLE pairs ADD"#)]
@@ -192,7 +192,7 @@ async fn events_of_mariadb_are_those_of_debezium_whose_offsets_and_history_are_t
         for line in file("mariadb-history.jsonl").lines() {
             let line = line.replace(r#""server":"golden""#, &format!(r#""server":"{name}""#));
             let delivery = producer.send(ProducerRecord::new(topic.as_str(), line)).await;
-            delivery.expect("sent").await.expect("written");
+            delivery.expect("the send succeeds").await.expect("the write succeeds");
         }
         let last =
             golden.iter().position(|event| summary(event).starts_with(last)).expect("an event");

@@ -43,7 +43,7 @@ fn rows(events: &Events) -> String {
 
 async fn follow(mut database: Database) {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     database.sql(
         "CREATE TABLE customers (id INTEGER NOT NULL AUTO_INCREMENT PRIMARY KEY, first_name VARCHAR(255) NOT NULL,
            email VARCHAR(255) NOT NULL UNIQUE KEY) AUTO_INCREMENT=1001;
@@ -58,7 +58,7 @@ async fn follow(mut database: Database) {
             &worker,
             "POST",
             "/connectors",
-            Some(&Json::parse(pasted.as_bytes()).expect("JSON")),
+            Some(&Json::parse(pasted.as_bytes()).expect("valid JSON")),
         );
         worker
     };
@@ -132,8 +132,8 @@ fn changes_come_once_while_workers_are_killed_within_transactions() {
     const ROWS: usize = 1500;
     let Some(database) = Database::mariadb(&[]) else { return };
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let folder = TempDir::new().expect("a temporary directory");
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let folder = TempDir::new().expect("temp dir is created");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let start = |number: usize| {
         let settings = ["exactly.once.source.support=enabled", "session.timeout.ms=3000"];
         Worker::join(&node, folder.path(), &format!("worker-{number}"), &settings)

@@ -8,7 +8,7 @@ use crate::node::Node;
 
 async fn cut_over_during_snapshots(database: Database) {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let time_limit = if database.is_mariadb { "max_statement_time" } else { "max_execution_time" };
     database.sql(&format!(

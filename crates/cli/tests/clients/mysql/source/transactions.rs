@@ -19,7 +19,7 @@ fn large_inserts(first_id: usize) -> String {
 
 async fn follow(database: Database) {
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let mut events = Events::of(&node, "srv.inventory.t");
     database.sql("CREATE TABLE t (id INT PRIMARY KEY, padding LONGBLOB); CREATE TABLE audit (id INT) ENGINE=MyISAM");

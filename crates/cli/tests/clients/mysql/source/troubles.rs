@@ -26,7 +26,7 @@ fn catches_up(worker: &Worker, name: &str, database: &Database) {
 async fn failures_name_the_setting_that_ends_them() {
     let Some(database) = Database::mariadb(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let set = |more: &[(&str, &str)]| put(&worker, "srv", &config(&database, &node, "srv", more));
     let mut events = Events::of(&node, "srv");
@@ -97,7 +97,7 @@ async fn unusual_tables_and_users_are_read() {
         return;
     };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let own = "'123e4567-e89b-12d3-a456-426614174000', '2001:db8::', '10.0.0.0', 'long', 16777217";
     database.sql(&format!(

@@ -17,7 +17,7 @@ fn from_hex(digits: &str) -> Vec<u8> {
 async fn expect_rows(events: &mut Events, worker: &Worker, rows: &[(&str, &str)]) {
     for (prefix, row) in rows {
         // Summaries have emoji as escape sequences.
-        let row = Json::parse(row.as_bytes()).expect("JSON");
+        let row = Json::parse(row.as_bytes()).expect("valid JSON");
         events.expect(worker, &[&format!("{prefix} {row}")]).await;
     }
 }
@@ -85,7 +85,7 @@ async fn follow_text(database: &Database, node: &Node, worker: &Worker) {
 async fn text_and_labels_are_unchanged_on_mariadb() {
     let Some(database) = Database::mariadb(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     follow_text(&database, &node, &worker).await;
 }
@@ -94,7 +94,7 @@ async fn text_and_labels_are_unchanged_on_mariadb() {
 async fn text_and_labels_are_unchanged_on_mysql() {
     let Some(database) = Database::mysql(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     follow_text(&database, &node, &worker).await;
 
@@ -114,7 +114,7 @@ async fn text_and_labels_are_unchanged_on_mysql() {
 async fn partial_json_updates_give_the_documents_that_a_snapshot_reads() {
     let Some(database) = Database::mysql(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
+    let folder = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     // The table also has a generated primary key that the server hides by default.
     database.sql(

@@ -48,7 +48,8 @@ fn partition(partition_index: i32, committed_offset: i64) -> TxnOffsetCommitRequ
 }
 
 fn commit(
-    (transactional_id, group_id): (&str, &str),
+    transactional_id: &str,
+    group_id: &str,
     (producer_id, producer_epoch): (i64, i16),
     topic: &str,
     partitions: Vec<TxnOffsetCommitRequestPartition>,
@@ -97,7 +98,7 @@ fn every_version() -> Case {
         case.ask(version, "commits", move |known| {
             let offset = i64::from(version) + 10;
             let partitions = vec![partition(0, offset), partition(2, offset)];
-            commit(("offsets", "txn-group"), own(known, "offsets"), TOPIC, partitions)
+            commit("offsets", "txn-group", own(known, "offsets"), TOPIC, partitions)
         })
         .retry_while_busy();
         committed(&mut case, "txn-group", &format!("before the end, version {version}"));
@@ -117,7 +118,7 @@ fn pending() -> Case {
     .retry_while_busy();
     case.ask(COMMIT_V1, "commits", |known| {
         let partitions = vec![partition(0, 5), partition(1, 6)];
-        commit(("pending", "pending-group"), own(known, "pending"), TOPIC, partitions)
+        commit("pending", "pending-group", own(known, "pending"), TOPIC, partitions)
     });
     committed(&mut case, "pending-group", "while it is open");
     for version in [6, 7, 8] {
@@ -178,7 +179,7 @@ fn deleted() -> Case {
     .retry_while_busy();
     case.ask(COMMIT_V1, "commits again", |known| {
         let partitions = vec![partition(0, 5)];
-        commit(("pending", "pending-too"), own(known, "pending"), TOPIC, partitions)
+        commit("pending", "pending-too", own(known, "pending"), TOPIC, partitions)
     });
     case.ask(2, "the group is deleted", |_| DeleteGroupsRequest {
         groups_names: vec![text("pending-too")],
@@ -202,7 +203,7 @@ fn of_a_deleted_topic() -> Case {
     .retry_while_busy();
     case.ask(COMMIT_V1, "commits", |known| {
         let partitions = vec![partition(0, 5), partition(1, 6)];
-        commit(("topic-gone", "topic-gone"), own(known, "topic-gone"), GONE, partitions)
+        commit("topic-gone", "topic-gone", own(known, "topic-gone"), GONE, partitions)
     });
     committed(&mut case, "topic-gone", "while the topic is there");
     case.ask(6, "the topic is deleted", |_| DeleteTopicsRequest {
@@ -241,7 +242,7 @@ fn refused() -> Case {
     };
     let good = |known: &Known| {
         let partitions = vec![partition(0, 1)];
-        commit(("refused", "refused-group"), own(known, "refused"), TOPIC, partitions)
+        commit("refused", "refused-group", own(known, "refused"), TOPIC, partitions)
     };
     case.ask(3, "no transaction is open", good);
     open(&mut case);
@@ -312,7 +313,7 @@ fn of_members() -> Case {
     let as_member = |known: &Known, generation: i32| TxnOffsetCommitRequest {
         generation_id_or_member_epoch: generation,
         member_id: known.text("m"),
-        ..commit(("member", GROUP), own(known, "member"), TOPIC, vec![partition(0, 3)])
+        ..commit("member", GROUP, own(known, "member"), TOPIC, vec![partition(0, 3)])
     };
     for generation in [0, 2, -1, 1] {
         for version in [3, COMMIT_V1, COMMIT_V2] {
@@ -350,8 +351,7 @@ fn implicit() -> Case {
     init(&mut case, "adding");
     let good = |known: &Known, epoch: i16| {
         let (id, own_epoch) = own(known, "adding");
-        let places = ("adding", "adding-group");
-        commit(places, (id, own_epoch + epoch), TOPIC, vec![partition(0, 8)])
+        commit("adding", "adding-group", (id, own_epoch + epoch), TOPIC, vec![partition(0, 8)])
     };
     case.ask(COMMIT_V2, "with an epoch too new", move |known| good(known, 1));
     describe(&mut case, "adding");
@@ -371,14 +371,14 @@ fn by_id() -> Case {
     let mut case = Case::new("transactional offsets by topic id");
     init(&mut case, "by-id");
     case.ask(6, "commits", |known| {
-        let ids = ("by-id", "by-id-group");
-        let mut request = commit(ids, own(known, "by-id"), "", vec![partition(0, 8)]);
+        let mut request =
+            commit("by-id", "by-id-group", own(known, "by-id"), "", vec![partition(0, 8)]);
         request.topics[0].topic_id = known.id(TOPIC);
         request
     });
     case.ask(6, "commits to an unknown id", |known| {
-        let ids = ("by-id", "by-id-group");
-        let mut request = commit(ids, own(known, "by-id"), "", vec![partition(0, 8)]);
+        let mut request =
+            commit("by-id", "by-id-group", own(known, "by-id"), "", vec![partition(0, 8)]);
         request.topics[0].topic_id = unknown_id();
         request
     });

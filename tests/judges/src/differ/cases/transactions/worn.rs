@@ -69,7 +69,7 @@ struct Worn {
 }
 
 /// Returns the transactional IDs for one epoch and state.
-fn worn(level: i16, epoch: i16, (state, status): (&str, i8)) -> Vec<Worn> {
+fn worn(level: i16, epoch: i16, state: &str, status: i8) -> Vec<Worn> {
     let id = |act| {
         // Leaking is fine, because cases live for the whole run.
         let id: &'static str = format!("{level} {epoch} {state} {act:?}").leak();
@@ -97,10 +97,12 @@ fn of_level(level: i16) -> Vec<Case> {
     let mut producer_ids = 1_000_000 * (i64::from(level) + 1)..;
     let mut cases = Vec::new();
     for epoch in EPOCHS {
-        for state in STATES {
-            let name = format!("worn out producer ids: {level}, {epoch}, {}", state.0);
+        for (state, status) in STATES {
+            let name = format!("worn out producer ids: {level}, {epoch}, {state}");
             let mut case = Case::under(SETTINGS, &name);
-            for (worn, producer_id) in worn(level, epoch, state).iter().zip(&mut producer_ids) {
+            for (worn, producer_id) in
+                worn(level, epoch, state, status).iter().zip(&mut producer_ids)
+            {
                 written(&mut first, worn, producer_id, level);
                 describe(&mut case, worn.id)
                     .retry_while_busy()
