@@ -11,6 +11,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_replicas::{DirectoryEvent, ReplicaManager};
+use ottla_time::MonotonicTime;
 use ottla_world::Clock;
 use tokio::runtime::Handle;
 
@@ -41,7 +42,7 @@ struct Watching {
 /// A directory failure that has not been reported to the controller yet.
 struct UnreportedFailure {
     directory: usize,
-    due: Duration,
+    due: MonotonicTime,
 }
 
 impl DirectoryWatch {
@@ -78,7 +79,7 @@ impl Watching {
             match next {
                 Ok(DirectoryEvent::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(DirectoryEvent::Failed(directory)) => {
-                    let due = self.watch.clock.monotonic() + self.watch.failure_timeout;
+                    let due = self.watch.clock.monotonic_time() + self.watch.failure_timeout;
                     if self.failed(directory) {
                         unreported.push(UnreportedFailure { directory, due });
                     }
@@ -92,7 +93,7 @@ impl Watching {
                 is_cordoning = false;
             }
             is_assigning = is_assigning && !self.report_assignments(runtime);
-            let now = self.watch.clock.monotonic();
+            let now = self.watch.clock.monotonic_time();
             if let Some(late) = unreported.iter().find(|failure| failure.due <= now) {
                 let path = self.watch.partitions.path(late.directory).to_owned();
                 self.stopper.stop(FatalError::UnreportedDirectory(path));

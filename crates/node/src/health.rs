@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_broker::{Broker, CoordinatorSnapshots, Gate};
 use ottla_coordinator_runtime::metrics::{Families, page};
+use ottla_ids::NodeId;
 use ottla_supervision::JobMonitor;
 use ottla_supervision::panics::Scope;
 
@@ -18,7 +19,7 @@ use crate::table_progress::TableReports;
 /// The components that supply metrics and health status.
 #[derive(Clone)]
 pub(crate) struct NodeHealth {
-    pub node_id: i32,
+    pub node_id: NodeId,
     pub is_controller: bool,
     pub quorum: Arc<QuorumHandle>,
     /// `None` on a controller-only node.

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use ottla_broker::log_levels::LogLevels;
 use ottla_http_server::{HttpListener, tls_settings};
+use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_object_store::ObjectStore;
 use ottla_replicas::BrokerListener;
@@ -78,7 +79,7 @@ impl Environment {
 pub(crate) struct NodeContext<'a> {
     pub config: &'a ServerConfig,
     pub environment: &'a Environment,
-    pub node_id: i32,
+    pub node_id: NodeId,
     pub membership: Membership,
 }
 
@@ -88,7 +89,7 @@ pub struct Node {
     pub listening: Vec<String>,
     pub directories: Vec<PathBuf>,
     pub cluster_id: String,
-    pub node_id: i32,
+    pub node_id: NodeId,
     /// False on a controller-only node.
     pub serves_clients: bool,
     /// True if the first broker listener uses neither TLS nor SASL.
@@ -416,7 +417,7 @@ fn listening<'a>(advertised: &[Endpoint], bound: impl Iterator<Item = &'a Bound>
     bound.map(line).collect()
 }
 
-fn network_options(config: &ServerConfig, node_id: i32) -> NetworkOptions {
+fn network_options(config: &ServerConfig, node_id: NodeId) -> NetworkOptions {
     NetworkOptions {
         request_bytes_max: usize::try_from(config.whole("socket.request.max.bytes")).unwrap_or(0),
         idle: millis(config.whole("connections.max.idle.ms")),

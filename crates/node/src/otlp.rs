@@ -13,6 +13,7 @@ use ottla_broker::metrics::clients::ExportQueue;
 use ottla_http_client::{HttpClient, Request, StatusCode, header};
 use ottla_metadata::config::ServerConfig;
 use ottla_supervision::{Job, JobKind, JobMonitor};
+use ottla_time::ExponentialBackoff;
 use tokio::task::JoinSet;
 
 use crate::error::StartError;
@@ -129,7 +130,7 @@ impl Collector {
     /// Retries a request until the collector accepts or permanently rejects it. Returns `None` if
     /// the attempts run out.
     async fn send(&mut self, body: Bytes, job: &Job) -> Option<StatusCode> {
-        let mut pause = PAUSE_FIRST;
+        let mut backoff = ExponentialBackoff::new(PAUSE_FIRST, PAUSE_MAX);
         for _ in 0..ATTEMPTS_MAX {
             let request = Request::post(&self.url)
                 .header(header::CONTENT_TYPE, "application/x-protobuf")
@@ -147,8 +148,7 @@ impl Collector {
                 Ok(status) => self.report(job, Some(format!("the collector returned {status}"))),
                 Err(error) => self.report(job, Some(error.to_string())),
             }
-            tokio::time::sleep(pause).await;
-            pause = PAUSE_MAX.min(pause * 2);
+            tokio::time::sleep(backoff.next_delay()).await;
         }
         None
     }

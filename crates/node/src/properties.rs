@@ -4,6 +4,7 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use ottla_ids::NodeId;
 use ottla_log::Error;
 use ottla_world::Disk;
 use ottla_world::disk::{read_file, replace_file};
@@ -17,7 +18,7 @@ pub struct MetaProperties {
     /// `cluster.id`.
     pub cluster_id: Option<String>,
     /// `node.id` (`broker.id` in version 0).
-    pub node_id: Option<i32>,
+    pub node_id: Option<NodeId>,
     /// `directory.id`, 22 characters of base64.
     pub directory_id: Option<String>,
 }
@@ -101,7 +102,7 @@ mod tests {
         assert_eq!(MetaProperties::read(&disk, root).expect("a disk that works"), None);
         let properties = MetaProperties {
             cluster_id: Some("MkU3OEVBNTcwNTJENDM2Qg".to_owned()),
-            node_id: Some(1),
+            node_id: Some(NodeId(1)),
             directory_id: Some("pT-vWxOGgKsOIe9rrwEZtA".to_owned()),
         };
         properties.write(&disk, root).expect("a disk that works");
@@ -124,7 +125,7 @@ mod tests {
                 .expect("a disk that works")
                 .expect("a disk that works")
                 .node_id,
-            Some(7)
+            Some(NodeId(7))
         );
     }
 }

@@ -144,7 +144,7 @@ impl RunningBroker {
         let of_store = tiering.is_some().then_some([&TIERING_MARK, &DISKLESS_MARK]);
         let marks = [&OWN_GROUP_KEYS_MARK].into_iter().chain(of_store.into_iter().flatten());
         let mut request = BrokerRegistrationRequest {
-            broker_id: node_id,
+            broker_id: node_id.0,
             cluster_id: storage.cluster_id.clone(),
             incarnation_id: Uuid::from_bytes(random_id(environment.random.as_ref())),
             rack: config.text("broker.rack").map(str::to_owned),
@@ -164,7 +164,7 @@ impl RunningBroker {
         let last_epoch = partitions.clean_shutdown_epoch();
         let mut logs = StartingLogs::new(&broker, &environment.clock, last_epoch);
         broker.load_logs(&image).map_err(|error| cannot_load(&error))?;
-        request.previous_broker_epoch = partitions.previous_epoch(&image);
+        request.previous_broker_epoch = partitions.previous_epoch(&image).0;
         broker.log_levels.begin(Arc::clone(&environment.log_levels));
         // A broker is built once.
         let _ = broker.values_check.set(authentication.check());
@@ -201,7 +201,7 @@ impl RunningBroker {
         let publish = publisher(&broker, &registration, limits, stopper);
         // With stale metadata, this broker could lead in an epoch from which it has lost records.
         // It would write different records at the same offsets, and followers would not notice.
-        let read = metadata.read_up_to(registration.epoch());
+        let read = metadata.read_up_to(registration.epoch().0);
         announced(|| "the metadata up to this broker's registration", read).await;
         if !membership.is_by_itself {
             report_lost_replicas(&metadata.quorum, &registration, &partitions, wait_max).await?;

@@ -52,7 +52,7 @@ impl RunningController {
         });
         let network = Network::of_controller(bound, &apis, limits, options);
         let registration = ControllerRegistrationRequest {
-            controller_id: node_id,
+            controller_id: node_id.0,
             incarnation_id: Uuid::from_bytes(random_id(environment.random.as_ref())),
             ..registration_request!(
                 controller_registration_request::ControllerRegistrationRequest,

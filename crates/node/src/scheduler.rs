@@ -11,6 +11,7 @@ use ottla_broker::Broker;
 use ottla_broker::metrics::history::MARK_INTERVAL;
 use ottla_metadata::config::ServerConfig;
 use ottla_replicas::ReplicaManager;
+use ottla_time::MonotonicTime;
 use ottla_world::Clock;
 
 use crate::error::StartError;
@@ -27,7 +28,7 @@ const RESUMPTION_INTERVAL: Duration = Duration::from_secs(1);
 struct ScheduledTask {
     every: Duration,
     /// On the monotonic clock.
-    due: Duration,
+    due: MonotonicTime,
     run: TaskFunction,
 }
 
@@ -84,7 +85,7 @@ impl Scheduler {
 /// Runs tasks when they are due, until `stopped` is closed.
 fn run(mut tasks: Vec<ScheduledTask>, broker: &Broker, clock: &dyn Clock, stopped: &Receiver<()>) {
     loop {
-        let now = clock.monotonic();
+        let now = clock.monotonic_time();
         for task in tasks.iter_mut().filter(|task| task.due <= now) {
             match task.run {
                 TaskFunction::ReplicaManager(run) => run(&broker.replicas, clock.now_ms()),
@@ -93,7 +94,7 @@ fn run(mut tasks: Vec<ScheduledTask>, broker: &Broker, clock: &dyn Clock, stoppe
             task.due = now.saturating_add(task.every);
         }
         let next = tasks.iter().map(|task| task.due).min().unwrap_or(now);
-        match stopped.recv_timeout(next.saturating_sub(clock.monotonic())) {
+        match stopped.recv_timeout(next.duration_since(clock.monotonic_time())) {
             Err(RecvTimeoutError::Timeout) => {}
             Ok(()) | Err(RecvTimeoutError::Disconnected) => return,
         }
@@ -105,7 +106,7 @@ fn tasks(
     clock: &Arc<dyn Clock>,
     config: &ServerConfig,
 ) -> (Vec<ScheduledTask>, Vec<ScheduledTask>) {
-    let begun = clock.monotonic();
+    let begun = clock.monotonic_time();
     let first = millis(config.whole("log.initial.task.delay.ms"));
     let lag_max = millis(config.whole("replica.lag.time.max.ms")).max(Duration::from_millis(2));
     let task = |key: &str, run: fn(&ReplicaManager, i64)| ScheduledTask {

@@ -8,6 +8,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use ottla_broker::Broker;
+use ottla_ids::BrokerEpoch;
 use ottla_world::Clock;
 
 use crate::storage::Storage;
@@ -52,11 +53,11 @@ pub(crate) struct StartingLogs {
     broker: Option<Arc<Broker>>,
     clock: Arc<dyn Clock>,
     /// Epoch of the broker's last registration.
-    pub(crate) epoch: i64,
+    pub(crate) epoch: BrokerEpoch,
 }
 
 impl StartingLogs {
-    pub(crate) fn new(broker: &Arc<Broker>, clock: &Arc<dyn Clock>, epoch: i64) -> Self {
+    pub(crate) fn new(broker: &Arc<Broker>, clock: &Arc<dyn Clock>, epoch: BrokerEpoch) -> Self {
         Self { broker: Some(Arc::clone(broker)), clock: Arc::clone(clock), epoch }
     }
 

@@ -7,7 +7,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ottla_log::{Descriptors, LogDirectory, TopicPartition};
+use ottla_ids::NodeId;
+use ottla_log::{Descriptors, LogDirectory, parse_directory_name};
 use ottla_metadata::config::{ServerConfig, cordoned};
 use ottla_replicas::OpenDirectory;
 use ottla_wire::Uuid;
@@ -78,7 +79,7 @@ impl Storage {
     /// to another cluster or node, or the metadata log is in an unexpected directory.
     pub fn open(
         config: &ServerConfig,
-        node_id: i32,
+        node_id: NodeId,
         begins_cluster: bool,
         disk: &Arc<dyn Disk>,
         random: &dyn Random,
@@ -138,7 +139,7 @@ impl Storage {
     fn add(
         &mut self,
         FoundDirectory { directory, properties, name }: FoundDirectory,
-        node_id: i32,
+        node_id: NodeId,
         random: &dyn Random,
     ) -> Result<(), StartError> {
         let path = directory.path().to_owned();
@@ -169,7 +170,12 @@ impl Storage {
                 return self.leave_out(path, failed);
             }
             self.is_new |= properties.is_none();
-            tracing::info!(path = %path.display(), cluster_id = self.cluster_id, node_id, "formatted log directory");
+            tracing::info!(
+                path = %path.display(),
+                cluster_id = self.cluster_id,
+                node_id = node_id.0,
+                "formatted log directory"
+            );
         }
         self.directories.push(OpenDirectory { log_directory: directory, id, name });
         Ok(())
@@ -257,7 +263,7 @@ fn require_properties(
 
 fn count_logs(disk: &dyn Disk, path: &Path) -> std::io::Result<usize> {
     let entries = disk.read_dir(path)?;
-    let is_log = |name: &str| TopicPartition::from_directory_name(name).is_some();
+    let is_log = |name: &str| parse_directory_name(name).is_some();
     Ok(entries.iter().filter(|entry| entry.is_dir && is_log(&entry.name)).count())
 }
 
@@ -418,7 +424,7 @@ fn separate_metadata(
 /// new.
 fn agreed_cluster<'a>(
     formatted: impl Iterator<Item = (&'a Path, &'a MetaProperties)>,
-    node_id: i32,
+    node_id: NodeId,
 ) -> Result<Option<String>, StartError> {
     let mut agreed: Option<(&Path, &str)> = None;
     for (directory, properties) in formatted {
@@ -453,7 +459,7 @@ mod tests {
 
     fn open(disk: &Arc<dyn Disk>, file: &str) -> Result<Storage, StartError> {
         let (config, _) = ServerConfig::new(parse(file)).expect("valid");
-        Storage::open(&config, 1, true, disk, &SeededRandom::new(7))
+        Storage::open(&config, NodeId(1), true, disk, &SeededRandom::new(7))
     }
 
     #[test]
@@ -485,9 +491,9 @@ mod tests {
             directory_id: None,
         };
         let file = "log.dirs=/a\nmetadata.log.dir=/m";
-        properties(2).write(disk.as_ref(), Path::new("/m")).expect("written");
+        properties(NodeId(2)).write(disk.as_ref(), Path::new("/m")).expect("written");
         open(&disk, file).map(|_| ()).expect_err("the metadata of another node");
-        properties(1).write(disk.as_ref(), Path::new("/m")).expect("written");
+        properties(NodeId(1)).write(disk.as_ref(), Path::new("/m")).expect("written");
         assert_eq!(open(&disk, file).expect("a new directory").cluster_id, "old-cluster");
     }
 
@@ -521,7 +527,7 @@ mod tests {
         assert!(error.detail.contains("it should contain the metadata log"), "{error}");
 
         let (config, _) = ServerConfig::new(parse(file)).expect("valid");
-        Storage::open(&config, 1, false, &disk, &SeededRandom::new(7))
+        Storage::open(&config, NodeId(1), false, &disk, &SeededRandom::new(7))
             .expect("a cluster member fetches the metadata again");
 
         disk.create_dir_all(&Path::new("/m").join(METADATA_LOG)).expect("a directory");

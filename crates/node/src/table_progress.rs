@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use ottla_iceberg::Progress;
+use ottla_ids::LeaderEpoch;
 use ottla_log::TablePosition;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::STORE_URL;
@@ -23,6 +24,7 @@ use ottla_metadata::image::ResourceType;
 use ottla_object_store::{ObjectStore, StoreError};
 use ottla_replicas::{Partition, ReplicaManager};
 use ottla_supervision::{Job, JobKind};
+use ottla_time::MonotonicTime;
 use ottla_world::Clock;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -68,7 +70,7 @@ struct Follower {
 #[derive(Default)]
 struct Table {
     /// On the monotonic clock.
-    next_read: Duration,
+    next_read: MonotonicTime,
     /// The copy that was read last; `None` before the first successful read.
     progress: Option<Progress>,
 }
@@ -129,7 +131,7 @@ impl Follower {
         self.tables.retain(|topic, _| hosted.contains_key(topic));
         self.job.retain(|topic| hosted.contains_key(topic));
 
-        let now = self.clock.monotonic();
+        let now = self.clock.monotonic_time();
         let mut reads = Vec::new();
         for topic in hosted.keys() {
             let table = self.tables.entry(topic.clone()).or_default();
@@ -159,7 +161,7 @@ impl Follower {
                 partitions.iter().filter_map(|one| apply(one, progress, intervals[topic]));
             observations.extend(of_topic);
         }
-        self.reporter.report(&observations, self.clock.monotonic(), self.clock.now_ms());
+        self.reporter.report(&observations, self.clock.monotonic_time(), self.clock.now_ms());
     }
 }
 
@@ -206,7 +208,9 @@ fn apply<'a>(
     let own = progress.filter(|progress| progress.topic_id == partition.topic_id().to_string());
     let position = own.map(|progress| TablePosition {
         next_offset: progress.next_offsets.get(&index).copied().unwrap_or(0),
-        last_record: progress.last_record(index).map(|last| (last.offset, last.leader_epoch)),
+        last_record: progress
+            .last_record(index)
+            .map(|last| (last.offset, LeaderEpoch(last.leader_epoch))),
     });
     let table_offset = partition.with_log(|log| {
         log.set_table_position(position.unwrap_or_default());

@@ -60,9 +60,9 @@ impl Quorum {
             bytes_max: request.max_bytes,
             until: self.now + i64::from(request.max_wait_ms),
         };
-        let id = request.replica_state.replica_id.max(request.replica_id);
-        let replica = ReplicaKey { id: NodeId(id), directory_id: partition.replica_directory_id };
-        if let Err(code) = self.check_fetch(partition, request.max_wait_ms, NodeId(id)) {
+        let id = NodeId(request.replica_state.replica_id.max(request.replica_id));
+        let replica = ReplicaKey { id, directory_id: partition.replica_directory_id };
+        if let Err(code) = self.check_fetch(partition, request.max_wait_ms, id) {
             return self.refuse_fetch(fetch, code);
         }
         let position = self.log.check(fetch.position);
@@ -234,11 +234,11 @@ impl Quorum {
             Err(ErrorCode::UnknownTopicOrPartition)
         };
         if piece.is_ok() {
-            let id = request.replica_id;
+            let id = NodeId(request.replica_id);
             let directory_id = requested.replica_directory_id;
             let now = self.now;
             if let State::Leader(leader) = &mut self.state {
-                leader.heard_from(ReplicaKey { id: NodeId(id), directory_id }, now);
+                leader.heard_from(ReplicaKey { id, directory_id }, now);
             }
         }
         let leader = self.leader_info(listener);

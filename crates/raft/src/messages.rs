@@ -75,7 +75,7 @@ impl Quorum {
         epoch: LeaderEpoch,
         endpoints: &[E],
     ) -> Outcome {
-        let leader = (leader.is_valid()).then_some(leader);
+        let leader = leader.is_valid().then_some(leader);
         let named = endpoints.iter().find(|endpoint| Some(endpoint.node_id()) == leader);
         let endpoints = match (named, leader) {
             (Some(endpoint), _) => Endpoints::one(&self.config.listener, endpoint.address()),
@@ -135,10 +135,12 @@ impl Quorum {
         sender: NodeId,
         epoch: LeaderEpoch,
     ) -> Result<(), ErrorCode> {
-        match (epoch < self.epoch, !sender.is_valid()) {
-            (true, _) => Err(ErrorCode::FencedLeaderEpoch),
-            (false, true) => Err(ErrorCode::InvalidRequest),
-            (false, false) => Ok(()),
+        if epoch < self.epoch {
+            return Err(ErrorCode::FencedLeaderEpoch);
         }
+        if !sender.is_valid() {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        Ok(())
     }
 }

@@ -100,7 +100,8 @@ impl ListenerAuthentication {
                 self.name
             ));
         }
-        let (Some(tls), values) = (&self.tls, then.listener(&self.name)) else { return Ok(()) };
+        let Some(tls) = &self.tls else { return Ok(()) };
+        let values = then.listener(&self.name);
         if self.stores.has_seen(&values) && !tls.has_changed_files() {
             return Ok(());
         }

@@ -6,6 +6,7 @@ use ottla_broker::accounts::delegation_tokens;
 use ottla_broker::metrics::history::CertificateSource;
 use ottla_broker::{Accounts as StoredAccounts, ValuesCheck};
 use ottla_connection::Security;
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::{BrokerValues, ServerConfig, Values};
 use ottla_security::jaas::LoginFile;
@@ -43,7 +44,7 @@ pub(crate) struct Peers {
 
 /// The authentication state of all listeners of a node.
 pub(crate) struct NodeAuthentication {
-    node_id: i32,
+    node_id: NodeId,
     login_file: Option<Arc<LoginFile>>,
     file: Arc<Values>,
     listeners: Vec<Arc<ListenerAuthentication>>,

@@ -14,6 +14,7 @@ use ottla_security::jaas::{JaasError, LoginModule};
 use ottla_security::oauth::{KeySet, Token, TokenError, TokenSettings, UnsecuredSettings};
 use ottla_security::sasl::Mechanism;
 use ottla_supervision::{Job, JobKind};
+use ottla_time::ExponentialBackoff;
 use ottla_tls::ClientTls;
 use ottla_world::Disk;
 use ottla_world::disk::read_file;
@@ -119,7 +120,7 @@ impl Keys {
         let weak = Arc::downgrade(&keys);
         let wanted = Arc::clone(&keys.wanted);
         let task = tokio::spawn(async move {
-            let mut pause = source.pause_min;
+            let mut backoff = ExponentialBackoff::new(source.pause_min, source.pause_max);
             loop {
                 let fetched = source.fetch().await;
                 let Some(keys) = weak.upgrade() else { return };
@@ -140,7 +141,7 @@ impl Keys {
                         );
                         keys.current.store(Arc::new(set));
                         drop(keys);
-                        pause = source.pause_min;
+                        backoff.reset();
                         sleep(UNKNOWN_KEY_PAUSE).await;
                         // Fetch again after a notification and after a timeout alike.
                         let _ = timeout(source.refresh, wanted.notified()).await;
@@ -152,8 +153,7 @@ impl Keys {
                             "cannot fetch the token signing keys, will retry"
                         );
                         drop(keys);
-                        sleep(pause).await;
-                        pause = (pause * 2).min(source.pause_max);
+                        sleep(backoff.next_delay()).await;
                     }
                 }
             }

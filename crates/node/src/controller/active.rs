@@ -9,9 +9,11 @@ use std::collections::{HashMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 use ottla_controller::{Controller, Request, Response, Settings};
+use ottla_ids::LeaderEpoch;
 use ottla_metadata::{MetadataImage, MetadataVersion, Provenance};
 use ottla_raft::{AppendPosition, LogPosition};
 use ottla_state_machine::{Answer, Runner, Step, Token};
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{BeginTransactionRecord, MetadataRecord};
 use tokio::sync::oneshot;
@@ -39,7 +41,7 @@ pub(crate) type Caller = oneshot::Sender<Result<Response, ErrorCode>>;
 /// The active controller of an epoch.
 pub(crate) struct ActiveController {
     runner: Runner<Controller>,
-    epoch: i32,
+    epoch: LeaderEpoch,
     /// Offset of the next batch.
     end: i64,
     callers: HashMap<Token, Caller>,
@@ -55,19 +57,19 @@ pub(crate) struct ActiveController {
 /// A series of stalls in quick succession, in monotonic time.
 #[derive(Clone, Copy, Debug)]
 struct Stalls {
-    first: i64,
-    last: i64,
+    first: MonotonicMillis,
+    last: MonotonicMillis,
 }
 
 impl Stalls {
     /// Extends the series with a stall at `now`, or starts a new series.
-    fn and(row: Option<Self>, now: i64) -> Self {
-        let row = row.filter(|row| now - row.last <= 2 * CATCHING_UP_MS);
+    fn and(row: Option<Self>, now: MonotonicMillis) -> Self {
+        let row = row.filter(|row| now.millis_since(row.last) <= 2 * CATCHING_UP_MS);
         Self { first: row.map_or(now, |row| row.first), last: now }
     }
 
     /// Returns the time before which nothing expires.
-    fn catching_up_until(self) -> i64 {
+    fn catching_up_until(self) -> MonotonicMillis {
         (self.last + CATCHING_UP_MS).min(self.first + CATCHING_UP_MAX_MS)
     }
 }
@@ -77,7 +79,7 @@ struct UncommittedBatch {
     provenance: Provenance,
     bytes: u64,
     /// Monotonic time of the decision.
-    decided_ms: i64,
+    decided_ms: MonotonicMillis,
 }
 
 impl ActiveController {
@@ -151,7 +153,7 @@ impl ActiveController {
     pub fn decide(&mut self, request: Request, caller: Caller, now: Now) -> Result<(), LogError> {
         let token = Token(self.next_token);
         self.next_token += 1;
-        self.runner.set_wall_clock_lead(now.wall_ms - now.steady_ms);
+        self.runner.set_wall_clock_lead(now.wall_ms - now.steady_ms.0);
         match self.runner.submit(token, request, now.steady_ms) {
             Ok(step) => {
                 self.callers.insert(token, caller);
@@ -171,21 +173,22 @@ impl ActiveController {
     /// See [`ActiveController::decide`].
     pub fn expire(&mut self, now: Now) -> Result<(), LogError> {
         let oldest = self.uncommitted.front();
-        if oldest.is_some_and(|batch| now.steady_ms - batch.decided_ms > STALL_MS) {
+        if oldest.is_some_and(|batch| now.steady_ms.millis_since(batch.decided_ms) > STALL_MS) {
             self.record_stall(now);
         }
         if self.next_deadline().is_none_or(|at| at > now.steady_ms) {
             return Ok(());
         }
-        self.runner.set_wall_clock_lead(now.wall_ms - now.steady_ms);
+        self.runner.set_wall_clock_lead(now.wall_ms - now.steady_ms.0);
         let step = self.runner.tick(now.steady_ms);
         self.take(step, now)
     }
 
     /// Returns the next monotonic time at which [`ActiveController::expire`] has work to do.
-    pub fn next_deadline(&self) -> Option<i64> {
+    pub fn next_deadline(&self) -> Option<MonotonicMillis> {
         let next = self.runner.next_deadline().filter(|_| self.has_begun());
-        let catching_up_until = self.stalls.map_or(i64::MIN, Stalls::catching_up_until);
+        let catching_up_until =
+            self.stalls.map_or(MonotonicMillis(i64::MIN), Stalls::catching_up_until);
         next.map(|at| at.max(catching_up_until))
     }
 
@@ -270,6 +273,7 @@ impl ActiveController {
 
 #[cfg(test)]
 mod tests {
+    use ottla_ids::NodeId;
     use ottla_metadata::config::ServerConfig;
     use ottla_wire::messages::create_topics_request::CreatableTopic;
     use ottla_wire::messages::{CreateTopicsRequest, ResponseBody};
@@ -277,11 +281,11 @@ mod tests {
 
     use super::*;
 
-    const NOW: Now = Now { wall_ms: 5, steady_ms: 7 };
+    const NOW: Now = Now { wall_ms: 5, steady_ms: MonotonicMillis(7) };
 
     fn controller(offset: i64) -> ActiveController {
-        let settings = Settings::new("cluster", 1, ServerConfig::default());
-        let position = AppendPosition { epoch: 4, offset };
+        let settings = Settings::new("cluster", NodeId(1), ServerConfig::default());
+        let position = AppendPosition { epoch: LeaderEpoch(4), offset };
         ActiveController::new(settings, MetadataImage::empty(), false, position)
     }
 
@@ -300,7 +304,7 @@ mod tests {
         assert_eq!(offsets(&first), [(4, 1)]);
         let end = active.end;
         // Raft appends a control record for a new voter.
-        active.advance_offsets(AppendPosition { epoch: 4, offset: end + 1 }, 1);
+        active.advance_offsets(AppendPosition { epoch: LeaderEpoch(4), offset: end + 1 }, 1);
         let (caller, mut answered) = oneshot::channel();
         let topic = CreatableTopic { name: "t".to_owned(), ..CreatableTopic::default() };
         let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };

@@ -13,6 +13,7 @@ use ottla_broker::{
     Answer, Broker, Connection, ControllerChannel as _, Gate, Outcome, Piece,
     controller_api_versions, node_error,
 };
+use ottla_ids::NodeId;
 use ottla_raft::SERVED_APIS;
 use ottla_supervision::JobMonitor;
 use ottla_wire::additions::{Addition as _, JobFailures};
@@ -39,7 +40,7 @@ const CONTROLLERS: i8 = 2;
 /// Handles requests on the controller listeners.
 pub(crate) struct ControllerApis {
     pub cluster_id: String,
-    pub node_id: i32,
+    pub node_id: NodeId,
     pub jobs: JobMonitor,
     pub quorum: Arc<QuorumHandle>,
     /// Authorizes requests.
@@ -181,7 +182,7 @@ impl ControllerApis {
             })
         });
         let active =
-            self.quorum.state().borrow().controller.as_ref().map_or(-1, |active| active.id);
+            self.quorum.state().borrow().controller.as_ref().map_or(-1, |active| active.id.0);
         DescribeClusterResponse {
             endpoint_type: CONTROLLERS,
             cluster_id: self.cluster_id.clone(),

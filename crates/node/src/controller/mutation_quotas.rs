@@ -48,7 +48,7 @@ impl ControllerMutationQuotas {
     /// Writes each client's remaining tokens under Kafka's metric names.
     pub fn write_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
         let clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        let report = clients.report(self.clock.now_ms());
+        let report = clients.report(self.clock.now().0);
         drop(clients);
         if report.is_empty() {
             return Ok(());

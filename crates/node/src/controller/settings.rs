@@ -61,6 +61,7 @@ mod tests {
 
     use ottla_broker::Requester;
     use ottla_broker::log_levels::LogLevels;
+    use ottla_ids::NodeId;
     use ottla_metadata::config::ServerConfig;
     use ottla_metadata::config::properties::parse;
     use ottla_metadata::image::VersionRange;
@@ -134,9 +135,9 @@ mod tests {
             is_by_itself: true,
             may_have_peers: false,
         };
-        let node = NodeContext { config: &config, environment, node_id: 1, membership };
+        let node = NodeContext { config: &config, environment, node_id: NodeId(1), membership };
         let random = environment.random.as_ref();
-        let storage = Storage::open(&config, 1, true, &environment.disk, random)?;
+        let storage = Storage::open(&config, NodeId(1), true, &environment.disk, random)?;
         assert!(!storage.is_new);
         let parts = SourceParts {
             node,
@@ -204,7 +205,7 @@ mod tests {
         let fenced = Arc::new(Mutex::new(Vec::new()));
         let seen = Arc::clone(&fenced);
         let publish = move |image: &Arc<MetadataImage>, _: &MetadataDelta| {
-            seen.lock().push(image.broker(1).is_none_or(|broker| broker.fenced));
+            seen.lock().push(image.broker(NodeId(1)).is_none_or(|broker| broker.fenced));
         };
         controller.subscribe(Box::new(publish)).await.expect("no thread is needed");
         clock.step(60 * 60 * 1000);

@@ -1,5 +1,6 @@
 //! Checks that this node is compatible with a cluster before it registers. Performs no I/O.
 
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::broker::authorizer::{AUTHORIZER, STANDARD_AUTHORIZER};
 
@@ -39,7 +40,7 @@ pub(crate) fn check_cluster(image: &MetadataImage, has_authorizer: bool) -> Resu
 /// Returns the first mismatch, with a hint.
 pub(super) fn check_listeners(
     image: &MetadataImage,
-    node_id: i32,
+    node_id: NodeId,
     own: &Endpoint,
 ) -> Result<(), StartError> {
     let listener = &own.name;
@@ -113,7 +114,8 @@ mod tests {
         ] {
             let mut image = MetadataImage::empty();
             image.apply(&record).expect("a record that fits");
-            let refusal = check_cluster(&image, false).and(check_listeners(&image, 1, &own)).err();
+            let refusal =
+                check_cluster(&image, false).and(check_listeners(&image, NodeId(1), &own)).err();
             let detail = refusal.map(|refusal| refusal.detail);
             match (detail, reason) {
                 (None, None) => {}

@@ -7,7 +7,9 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use ottla_broker::{ControllerChannel, Requester};
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_replicas::{ReplicaManager, assignment_request};
+use ottla_time::ExponentialBackoff;
 use ottla_wire::ErrorCode;
 use ottla_wire::additions::{Addition as _, JobFailure, JobFailures};
 use ottla_wire::messages::alter_partition_request::TopicData;
@@ -70,8 +72,8 @@ impl RetryTimeouts {
 /// A registered broker.
 pub struct BrokerRegistration {
     controller: Arc<dyn ControllerChannel>,
-    node_id: i32,
-    epoch: i64,
+    node_id: NodeId,
+    epoch: BrokerEpoch,
     /// Offset up to which the broker has read the metadata log; part of each heartbeat.
     metadata_offset: Mutex<i64>,
     partitions: Arc<ReplicaManager>,
@@ -107,7 +109,7 @@ impl BrokerRegistration {
         retry_timeouts: RetryTimeouts,
     ) -> Result<Self, StartError> {
         let begun = Instant::now();
-        let node_id = request.broker_id;
+        let node_id = NodeId(request.broker_id);
         let request = RequestBody::from(request);
         let refused = |code: ErrorCode| {
             let primary = format!("cannot register broker {node_id}");
@@ -123,13 +125,13 @@ impl BrokerRegistration {
                 _ => failed,
             }
         };
-        let mut pause = REGISTRATION_PAUSE;
+        let mut backoff = ExponentialBackoff::new(REGISTRATION_PAUSE, REGISTRATION_PAUSE_MAX);
         let epoch = loop {
             let request = request.clone();
             let answer = controller.ask(request, REGISTRATION_VERSION, Requester::BROKER).await;
             let code = match answer {
                 Ok(ResponseBody::BrokerRegistration(response)) if response.error_code == 0 => {
-                    break response.broker_epoch;
+                    break BrokerEpoch(response.broker_epoch);
                 }
                 Ok(ResponseBody::BrokerRegistration(response)) => {
                     ErrorCode::from_code(response.error_code)
@@ -137,18 +139,18 @@ impl BrokerRegistration {
                 Ok(_) => ErrorCode::UnknownServerError,
                 Err(code) => code,
             };
+            let pause = backoff.next_delay();
             if begun.elapsed() + pause > retry_timeouts.for_error(code) {
                 return Err(refused(code));
             }
             tracing::info!(code = code.name(), "not registered yet, will retry");
             tokio::time::sleep(pause).await;
-            pause = (2 * pause).min(REGISTRATION_PAUSE_MAX);
         };
         Ok(Self {
             controller,
             node_id,
             epoch,
-            metadata_offset: Mutex::new(epoch),
+            metadata_offset: Mutex::new(epoch.0),
             partitions,
             retry_timeouts,
             is_ready: AtomicBool::new(false),
@@ -160,7 +162,7 @@ impl BrokerRegistration {
 
     /// Returns the broker epoch.
     #[must_use]
-    pub fn epoch(&self) -> i64 {
+    pub fn epoch(&self) -> BrokerEpoch {
         self.epoch
     }
 
@@ -203,8 +205,8 @@ impl BrokerRegistration {
         topics: Vec<TopicData>,
     ) -> Result<AlterPartitionResponse, ErrorCode> {
         let request = AlterPartitionRequest {
-            broker_id: self.node_id,
-            broker_epoch: self.epoch,
+            broker_id: self.node_id.0,
+            broker_epoch: self.epoch.0,
             topics,
             ..AlterPartitionRequest::default()
         };
@@ -249,7 +251,7 @@ impl BrokerRegistration {
     /// to other brokers, or after `wait_max`.
     pub async fn shut_down(&self, wait_max: Duration) {
         let shutting_down = async {
-            let mut pause = FAST_HEARTBEAT_INTERVAL;
+            let mut backoff = ExponentialBackoff::new(FAST_HEARTBEAT_INTERVAL, SHUTDOWN_PAUSE_MAX);
             let mut answered = Instant::now();
             loop {
                 // A hung controller never responds.
@@ -271,8 +273,7 @@ impl BrokerRegistration {
                         return;
                     }
                 }
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(SHUTDOWN_PAUSE_MAX);
+                tokio::time::sleep(backoff.next_delay()).await;
             }
         };
         if tokio::time::timeout(wait_max, shutting_down).await.is_err() {
@@ -321,8 +322,8 @@ impl BrokerRegistration {
         let is_ready = self.is_ready.load(Ordering::Acquire);
         let current_metadata_offset = if is_ready { *self.metadata_offset.lock() } else { -1 };
         let request = BrokerHeartbeatRequest {
-            broker_id: self.node_id,
-            broker_epoch: self.epoch,
+            broker_id: self.node_id.0,
+            broker_epoch: self.epoch.0,
             current_metadata_offset,
             want_shut_down,
             want_fence: !want_shut_down && self.is_fenced_for_full_disk(),

@@ -10,6 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use ottla_broker::{ControllerChannel, ControllerFuture, Requester};
 use ottla_connection::{Connection, ConnectionOptions, Error, Network, Security};
+use ottla_ids::NodeId;
 use ottla_wire::api::Request;
 use ottla_wire::messages::{ApiVersionsResponse, EnvelopeRequest, RequestBody, ResponseBody};
 use ottla_wire::{ApiKey, ErrorCode};
@@ -31,7 +32,7 @@ const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The channel to the active controller.
 pub struct ActiveControllerChannel {
-    node_id: i32,
+    node_id: NodeId,
     client_id: String,
     quorum: Arc<QuorumHandle>,
     /// The controller in this process.
@@ -89,7 +90,7 @@ impl ActiveControllerChannel {
     /// in this process. Heartbeats time out after `heartbeat_timeout`.
     #[must_use]
     pub fn new(
-        node_id: i32,
+        node_id: NodeId,
         quorum: Arc<QuorumHandle>,
         here: Arc<dyn ControllerChannel>,
         network: Arc<dyn Network>,
@@ -167,7 +168,12 @@ impl ActiveControllerChannel {
                 Ok(response) => return Ok(response),
                 Err(Failure::Refused(code)) => return Err(code),
                 Err(Failure::Transient(detail)) => {
-                    tracing::debug!(%api, controller = controller.id, detail, "retrying the request to the controller");
+                    tracing::debug!(
+                        %api,
+                        controller = controller.id.0,
+                        detail,
+                        "retrying the request to the controller"
+                    );
                     *slot.lock().await = None;
                 }
             }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_broker::{ControllerChannel, Requester};
+use ottla_ids::NodeId;
+use ottla_time::ExponentialBackoff;
 use ottla_wire::messages::{ControllerRegistrationRequest, RequestBody, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};
 use tokio::task::JoinHandle;
@@ -21,16 +23,16 @@ pub(crate) fn keep_registered(
     quorum: Arc<QuorumHandle>,
     controller: Arc<dyn ControllerChannel>,
 ) -> JoinHandle<()> {
-    let node_id = request.controller_id;
+    let node_id = NodeId(request.controller_id);
     let incarnation_id = request.incarnation_id;
     let request = RequestBody::from(request);
     tokio::spawn(async move {
-        let mut pause = PAUSE_MIN;
+        let mut backoff = ExponentialBackoff::new(PAUSE_MIN, PAUSE_MAX);
         let mut state = quorum.state();
         loop {
             state.mark_unchanged();
             if is_registered(&quorum, node_id, incarnation_id) {
-                pause = PAUSE_MIN;
+                backoff.reset();
                 // The quorum thread signals changes to the registered controllers.
                 if state.changed().await.is_err() {
                     return;
@@ -49,16 +51,15 @@ pub(crate) fn keep_registered(
                 tracing::debug!(code = code.name(), "controller not registered yet, will retry");
             }
             // Wait for the registration record to appear in the metadata.
-            if let Ok(Err(_)) = tokio::time::timeout(pause, state.changed()).await {
+            if let Ok(Err(_)) = tokio::time::timeout(backoff.next_delay(), state.changed()).await {
                 return;
             }
-            pause = (pause * 2).min(PAUSE_MAX);
         }
     })
 }
 
 /// Returns true if the metadata lists this incarnation or does not support controller registration.
-fn is_registered(quorum: &QuorumHandle, node_id: i32, incarnation_id: Uuid) -> bool {
+fn is_registered(quorum: &QuorumHandle, node_id: NodeId, incarnation_id: Uuid) -> bool {
     let image = quorum.image();
     let level = image.metadata_version();
     let known = image.controllers.get(&node_id);

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_replicas::{InSyncDecision, InSyncProposal, Partition, ReplicaManager};
 use ottla_wire::messages::AlterPartitionResponse;
 use ottla_wire::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 use tokio::task::JoinHandle;
 
 use crate::membership::BrokerRegistration;
@@ -73,7 +74,7 @@ pub(crate) fn settle(
     let decisions = decisions(response);
     for (partition, proposal) in proposals {
         let decision = decisions
-            .get(&(partition.topic_id(), partition.index()))
+            .get(&TopicIdPartition::new(partition.topic_id(), partition.index()))
             .cloned()
             .unwrap_or(InSyncDecision::Refused(ErrorCode::UnknownServerError));
         let topic = partition.topic();
@@ -89,15 +90,15 @@ pub(crate) fn settle(
 pub(crate) fn topics(proposals: &Proposals) -> Vec<TopicData> {
     let mut topics: BTreeMap<Uuid, Vec<PartitionData>> = BTreeMap::new();
     for (partition, proposal) in proposals {
-        let broker = |(broker_id, broker_epoch): &(i32, i64)| BrokerState {
-            broker_id: *broker_id,
-            broker_epoch: *broker_epoch,
+        let broker = |(broker_id, broker_epoch): &(NodeId, BrokerEpoch)| BrokerState {
+            broker_id: broker_id.0,
+            broker_epoch: broker_epoch.0,
             ..BrokerState::default()
         };
         topics.entry(partition.topic_id()).or_default().push(PartitionData {
             partition_index: partition.index(),
-            leader_epoch: proposal.leader_epoch,
-            partition_epoch: proposal.partition_epoch,
+            leader_epoch: proposal.leader_epoch.0,
+            partition_epoch: proposal.partition_epoch.0,
             new_isr_with_epochs: proposal.brokers.iter().map(broker).collect(),
             ..PartitionData::default()
         });
@@ -106,19 +107,20 @@ pub(crate) fn topics(proposals: &Proposals) -> Vec<TopicData> {
     topics.into_iter().map(topic).collect()
 }
 
-fn decisions(response: AlterPartitionResponse) -> BTreeMap<(Uuid, i32), InSyncDecision> {
+fn decisions(response: AlterPartitionResponse) -> BTreeMap<TopicIdPartition, InSyncDecision> {
     let mut decisions = BTreeMap::new();
     for topic in response.topics {
         for partition in topic.partitions {
             let decision = match ErrorCode::from_code(partition.error_code) {
                 ErrorCode::None => InSyncDecision::Current {
-                    isr: partition.isr,
-                    leader_epoch: partition.leader_epoch,
-                    partition_epoch: partition.partition_epoch,
+                    isr: NodeId::from_wire(&partition.isr),
+                    leader_epoch: LeaderEpoch(partition.leader_epoch),
+                    partition_epoch: PartitionEpoch(partition.partition_epoch),
                 },
                 code => InSyncDecision::Refused(code),
             };
-            decisions.insert((topic.topic_id, partition.partition_index), decision);
+            let key = TopicIdPartition::new(topic.topic_id, partition.partition_index);
+            decisions.insert(key, decision);
         }
     }
     decisions

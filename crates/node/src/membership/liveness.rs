@@ -22,7 +22,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_metadata::config::ServerConfig;
+use ottla_time::ExponentialBackoff;
 use ottla_wire::messages::{BrokerHeartbeatRequest, RequestBody};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -54,13 +56,13 @@ const HEARTBEAT_VERSION: i16 = 1;
 
 /// Tracks the brokers' connections to the active controller in this process.
 pub(crate) struct Liveness {
-    node_id: i32,
+    node_id: NodeId,
     quorum: Arc<QuorumHandle>,
     /// True if silent brokers are probed, which is the case unless `broker.session.timeout.ms` is
     /// set.
     asks: bool,
     /// Keyed by broker ID.
-    pulses: Mutex<BTreeMap<i32, Pulse>>,
+    pulses: Mutex<BTreeMap<NodeId, Pulse>>,
 }
 
 /// A connection that closes when the broker's process exits.
@@ -69,14 +71,14 @@ enum Link {
     /// The connection that carried the last heartbeat.
     Heartbeats(u64),
     /// A connection opened by the active controller of this epoch, used until the first heartbeat.
-    Own(i32),
+    Own(LeaderEpoch),
 }
 
 /// The last sign of life from a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Pulse {
     link: Link,
-    epoch: i64,
+    epoch: BrokerEpoch,
     is_closed: bool,
     heard: Instant,
     /// The last two intervals between heartbeats.
@@ -84,13 +86,13 @@ struct Pulse {
 }
 
 impl Pulse {
-    fn new(link: Link, epoch: i64) -> Self {
+    fn new(link: Link, epoch: BrokerEpoch) -> Self {
         let heard = Instant::now();
         let intervals = [None; 2];
         Self { link, epoch, is_closed: false, heard, intervals }
     }
 
-    fn next(self, epoch: i64, heard: Instant) -> Self {
+    fn next(self, epoch: BrokerEpoch, heard: Instant) -> Self {
         Self { epoch, heard, intervals: [Some(heard - self.heard), self.intervals[0]], ..self }
     }
 
@@ -114,7 +116,7 @@ impl Pulse {
 impl Liveness {
     /// Monitors the brokers whenever this node is the active controller, until the quorum thread
     /// exits.
-    pub fn start(node_id: i32, quorum: Arc<QuorumHandle>, config: &ServerConfig) -> Arc<Self> {
+    pub fn start(node_id: NodeId, quorum: Arc<QuorumHandle>, config: &ServerConfig) -> Arc<Self> {
         let asks = !config.is_given("broker.session.timeout.ms");
         let liveness = Arc::new(Self { node_id, quorum, asks, pulses: Mutex::default() });
         tokio::spawn(Arc::clone(&liveness).follow_controllers());
@@ -127,7 +129,7 @@ impl Liveness {
         match request {
             RequestBody::BrokerHeartbeat(request) => self.note(connection, request),
             RequestBody::BrokerRegistration(request) => {
-                let broker = request.broker_id;
+                let broker = NodeId(request.broker_id);
                 let pulse = self.pulses.lock().get(&broker).copied();
                 let is_other = self
                     .quorum
@@ -143,8 +145,8 @@ impl Liveness {
     }
 
     fn note(self: &Arc<Self>, connection: u64, request: &BrokerHeartbeatRequest) {
-        let broker = request.broker_id;
-        let epoch = request.broker_epoch;
+        let broker = NodeId(request.broker_id);
+        let epoch = BrokerEpoch(request.broker_epoch);
         let link = Link::Heartbeats(connection);
         if let Some(pulse) = self.pulses.lock().get_mut(&broker).filter(|known| known.link == link)
         {
@@ -155,7 +157,7 @@ impl Liveness {
     }
 
     /// Starts tracking a new connection for a broker, if the broker is registered.
-    fn begin(self: &Arc<Self>, broker: i32, pulse: Pulse) {
+    fn begin(self: &Arc<Self>, broker: NodeId, pulse: Pulse) {
         let image = self.quorum.image();
         if image.broker(broker).is_none() {
             return;
@@ -169,13 +171,13 @@ impl Liveness {
     }
 
     /// Returns the broker's last sign of life, if it arrived on this connection.
-    fn pulse(&self, broker: i32, link: Link) -> Option<Pulse> {
+    fn pulse(&self, broker: NodeId, link: Link) -> Option<Pulse> {
         self.pulses.lock().get(&broker).copied().filter(|pulse| pulse.link == link)
     }
 
     /// Probes a broker whenever its heartbeats are overdue, for as long as `link` is its current
     /// connection.
-    async fn watch(self: Arc<Self>, broker: i32, link: Link) {
+    async fn watch(self: Arc<Self>, broker: NodeId, link: Link) {
         let image = self.quorum.image();
         // Brokers must reach each other to replicate. A controller-only node may be on another
         // network, in which case it can rely only on the broker's session.
@@ -216,7 +218,7 @@ impl Liveness {
     }
 
     /// Probes a broker if `link` was its current connection.
-    fn lost(self: &Arc<Self>, broker: i32, pulse: &mut Pulse, link: Link) {
+    fn lost(self: &Arc<Self>, broker: NodeId, pulse: &mut Pulse, link: Link) {
         if pulse.link == link {
             pulse.is_closed = true;
             tokio::spawn(Arc::clone(self).probe_after_close(broker, *pulse));
@@ -224,14 +226,13 @@ impl Liveness {
     }
 
     /// Checks the listeners of a broker whose connection has closed, until it is fenced or sends a heartbeat.
-    async fn probe_after_close(self: Arc<Self>, broker: i32, pulse: Pulse) {
-        let mut pause = CHECK_PAUSE;
+    async fn probe_after_close(self: Arc<Self>, broker: NodeId, pulse: Pulse) {
+        let mut backoff = ExponentialBackoff::new(CHECK_PAUSE, CHECK_PAUSE_MAX);
         while self.is_active() && self.pulse(broker, pulse.link) == Some(pulse) {
             if self.fence_unless(broker, Some(Sign::Connection)).await {
                 return;
             }
-            sleep(pause).await;
-            pause = CHECK_PAUSE_MAX.min(2 * pause);
+            sleep(backoff.next_delay()).await;
         }
     }
 
@@ -256,7 +257,7 @@ impl Liveness {
         }
     }
 
-    fn probe_all(self: &Arc<Self>, epoch: i32, former: Option<i32>) {
+    fn probe_all(self: &Arc<Self>, epoch: LeaderEpoch, former: Option<NodeId>) {
         let image = self.quorum.image();
         let others = image.brokers.values().filter(|broker| broker.id != self.node_id);
         for broker in others.filter(|broker| !broker.fenced).map(|broker| broker.id) {
@@ -270,7 +271,7 @@ impl Liveness {
     }
 
     /// Probes a broker and keeps a connection to it open until its first heartbeat arrives.
-    async fn take_over(self: Arc<Self>, broker: i32, sign: Sign, link: Link) {
+    async fn take_over(self: Arc<Self>, broker: NodeId, sign: Sign, link: Link) {
         let image = self.quorum.image();
         let Some(known) = image.broker(broker) else { return };
         self.begin(broker, Pulse::new(link, known.epoch));
@@ -292,7 +293,7 @@ impl Liveness {
 
     /// Fences a broker unless one of its listeners passes the probe `sign`. With `None`, fences it
     /// without probing. Returns true if the broker is fenced.
-    async fn fence_unless(&self, broker: i32, sign: Option<Sign>) -> bool {
+    async fn fence_unless(&self, broker: NodeId, sign: Option<Sign>) -> bool {
         let image = self.quorum.image();
         let Some(known) = image.broker(broker).filter(|known| !known.fenced) else { return true };
         if let Some(sign) = sign
@@ -300,23 +301,27 @@ impl Liveness {
         {
             return false;
         }
-        tracing::info!(broker, "a broker has exited or is unresponsive: fencing it");
+        tracing::info!(broker = broker.0, "a broker has exited or is unresponsive: fencing it");
         self.fence(broker, known.epoch).await
     }
 
     /// Requests fencing on behalf of a broker that can no longer do so. A registration with a
     /// different epoch is not affected. Returns true if the controller processed the request.
-    async fn fence(&self, broker_id: i32, broker_epoch: i64) -> bool {
+    async fn fence(&self, broker_id: NodeId, broker_epoch: BrokerEpoch) -> bool {
         let request = BrokerHeartbeatRequest {
-            broker_id,
-            broker_epoch,
+            broker_id: broker_id.0,
+            broker_epoch: broker_epoch.0,
             want_fence: true,
             want_shut_down: true,
             ..BrokerHeartbeatRequest::default()
         };
         let decided = self.quorum.decide(request.into(), HEARTBEAT_VERSION).await;
         if let Err(code) = decided {
-            tracing::debug!(broker_id, code = code.name(), "could not fence a dead broker");
+            tracing::debug!(
+                broker_id = broker_id.0,
+                code = code.name(),
+                "could not fence a dead broker"
+            );
         }
         decided.is_ok()
     }
@@ -330,14 +335,14 @@ mod tests {
     fn a_broker_is_asked_by_the_pace_of_its_heartbeats() {
         let begun = Instant::now();
         let second = Duration::from_secs(1);
-        let mut pulse = Pulse { heard: begun, ..Pulse::new(Link::Heartbeats(1), 1) };
+        let mut pulse = Pulse { heard: begun, ..Pulse::new(Link::Heartbeats(1), BrokerEpoch(1)) };
         let silence = |pulse: Pulse| pulse.due() - pulse.heard;
         assert_eq!((silence(pulse), pulse.stuck()), (SILENCE_MIN, None));
         for beat in 1..=3 {
-            pulse = pulse.next(1, begun + 2 * beat * second);
+            pulse = pulse.next(BrokerEpoch(1), begun + 2 * beat * second);
         }
         assert_eq!(silence(pulse), 4 * second);
-        pulse = pulse.next(1, begun + 30 * second);
+        pulse = pulse.next(BrokerEpoch(1), begun + 30 * second);
         assert_eq!(silence(pulse), 4 * second, "one heartbeat came late");
         assert_eq!(pulse.stuck(), Some(pulse.heard + 8 * second));
     }

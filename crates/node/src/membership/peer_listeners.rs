@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 
 use super::admission::check_listeners;
@@ -24,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// it must be running.
 pub(crate) async fn wait_for_matching_listeners(
     quorum: &QuorumHandle,
-    node_id: i32,
+    node_id: NodeId,
     own: &Endpoint,
     session_expiry: Duration,
 ) -> Result<Arc<MetadataImage>, StartError> {

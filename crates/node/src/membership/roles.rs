@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 
 use crate::authentication::protocol::ProtocolMap;
@@ -31,9 +32,9 @@ pub(crate) struct Membership {
 ///
 /// # Errors
 /// The ID is too large.
-pub fn node_id(config: &ServerConfig) -> Result<i32, StartError> {
+pub fn node_id(config: &ServerConfig) -> Result<NodeId, StartError> {
     let id = config.number("node.id").filter(|id| *id >= 0).unwrap_or(1);
-    i32::try_from(id).map_err(|_| {
+    i32::try_from(id).map(NodeId).map_err(|_| {
         StartError::config("node.id", "is larger than 2147483647").hint("choose a smaller id")
     })
 }
@@ -52,7 +53,7 @@ impl Membership {
     /// The node cannot communicate with the configured controllers.
     pub fn of(
         config: &ServerConfig,
-        node_id: i32,
+        node_id: NodeId,
         endpoints: &Endpoints,
     ) -> Result<Self, StartError> {
         let is_broker = has_role(config, "broker");
@@ -154,7 +155,7 @@ mod tests {
 
     fn membership(lines: &str) -> Result<Membership, StartError> {
         let (config, _) = ServerConfig::new(parse(lines)).expect("valid values");
-        Membership::of(&config, 1, &Endpoints::from_config(&config)?)
+        Membership::of(&config, NodeId(1), &Endpoints::from_config(&config)?)
     }
 
     #[test]

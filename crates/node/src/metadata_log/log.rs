@@ -8,11 +8,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_log::{AppendError, Isolation, Log, LogConfig, OpenLog, ReadOptions};
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::{MetadataImage, Provenance, Replayer};
 use ottla_raft::{Election, LogIndex, LogPosition, VoterSet};
 use ottla_supervision::JobMonitor;
+use ottla_time::MonotonicMillis;
 use ottla_wire::messages::MetadataRecord;
 use ottla_wire::records::{BatchBuilder, BatchOptions, BatchView, Batches};
 use ottla_world::Disk;
@@ -45,7 +47,7 @@ const APPEND_BYTES_MAX: i32 = 8 * 1024 * 1024;
 #[derive(Clone, Copy, Debug)]
 pub struct Now {
     pub wall_ms: i64,
-    pub steady_ms: i64,
+    pub steady_ms: MonotonicMillis,
 }
 
 /// A failure of the metadata log.
@@ -196,7 +198,7 @@ impl MetadataLog {
     /// The batches cannot be written or do not start at the log end offset.
     pub fn append(&mut self, batches: Bytes, now_ms: i64) -> Result<i64, LogError> {
         // Raft validates the sequence of epochs, so accept any epoch here.
-        match self.log.append_as_follower(batches, i32::MAX, now_ms) {
+        match self.log.append_as_follower(batches, LeaderEpoch(i32::MAX), now_ms) {
             Ok(_) => Ok(self.end()),
             Err(AppendError::Fault(fault)) => Err(LogError::of(&fault)),
             Err(refused @ AppendError::Refused(_)) => Err(LogError::Write(refused.to_string())),
@@ -235,7 +237,7 @@ impl MetadataLog {
         bytes: u64,
         image: &MetadataImage,
         index: &LogIndex,
-        steady_ms: i64,
+        steady_ms: MonotonicMillis,
     ) {
         let quorum = |id: SnapshotId| QuorumRecords::as_of(index, id.offset);
         self.snapshots.committed(bytes, image, quorum, steady_ms);
@@ -246,7 +248,7 @@ impl MetadataLog {
     ///
     /// # Errors
     /// An I/O error occurs. The log must then be closed and reopened.
-    pub fn clean(&mut self, now_ms: i64, steady_ms: i64) -> Result<(), LogError> {
+    pub fn clean(&mut self, now_ms: i64, steady_ms: MonotonicMillis) -> Result<(), LogError> {
         self.snapshots.collect();
         if !self.snapshots.is_time_to_clean(steady_ms) {
             return Ok(());
@@ -261,7 +263,7 @@ impl MetadataLog {
 
     /// Returns the next monotonic time at which [`MetadataLog::clean`] has work to do.
     #[must_use]
-    pub fn next_deadline(&self, steady_ms: i64) -> Option<i64> {
+    pub fn next_deadline(&self, steady_ms: MonotonicMillis) -> Option<MonotonicMillis> {
         self.snapshots.next_deadline(steady_ms)
     }
 
@@ -414,7 +416,7 @@ impl MetadataLog {
                     records.retain(|(offset, _)| *offset >= next);
                     let provenance = Provenance {
                         offset: header.last_offset(),
-                        epoch: header.partition_leader_epoch,
+                        epoch: LeaderEpoch(header.partition_leader_epoch),
                         timestamp_ms: header.max_timestamp,
                     };
                     replay(records, provenance).map_err(failed)?;
@@ -452,7 +454,7 @@ pub(crate) fn encode_batch(
 ) -> Result<Bytes, LogError> {
     let options = BatchOptions {
         base_offset: position.offset,
-        partition_leader_epoch: position.epoch,
+        partition_leader_epoch: position.epoch.0,
         ..BatchOptions::default()
     };
     let failed = |error: &dyn std::fmt::Display| LogError::Write(error.to_string());

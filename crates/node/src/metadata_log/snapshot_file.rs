@@ -8,6 +8,7 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_metadata::{MetadataImage, MetadataVersion, Provenance};
 use ottla_raft::{LogIndex, LogPosition};
 use ottla_wire::codec::Message;
@@ -41,7 +42,7 @@ const DELETED_SUFFIX: &str = ".checkpoint.deleted";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SnapshotId {
     pub offset: i64,
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
 }
 
 impl std::fmt::Display for SnapshotId {
@@ -66,7 +67,7 @@ impl SnapshotId {
     /// Returns the snapshot ID for an image with this provenance.
     #[must_use]
     pub fn of(provenance: Provenance) -> Self {
-        Self { offset: provenance.offset + 1, epoch: provenance.epoch.max(0) }
+        Self { offset: provenance.offset + 1, epoch: provenance.epoch.max(LeaderEpoch(0)) }
     }
 
     /// Parses a snapshot file name.
@@ -195,7 +196,7 @@ fn for_each_batch(
     let level = image.metadata_version().unwrap_or(MetadataVersion::LATEST);
     let options = |base_offset: i64| BatchOptions {
         base_offset,
-        partition_leader_epoch: epoch,
+        partition_leader_epoch: epoch.0,
         ..BatchOptions::default()
     };
     let failed = |error: &dyn std::fmt::Display| LogError::Write(error.to_string());

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
 use ottla_supervision::{Job, JobKind, JobMonitor};
+use ottla_time::MonotonicMillis;
 use ottla_world::Disk;
 
 use super::feature_check::{first_unsupported, levels_of};
@@ -83,12 +84,12 @@ pub(super) struct SnapshotStore {
     policy: SnapshotPolicy,
     kept: BTreeMap<SnapshotId, SnapshotSummary>,
     /// Deleted snapshots whose renamed files remain, with the time to remove them.
-    retired: Vec<(i64, SnapshotId)>,
+    retired: Vec<(MonotonicMillis, SnapshotId)>,
     /// The snapshot that is being fetched from another replica.
     copied: Option<SnapshotId>,
     bytes_since: u64,
-    last_ms: i64,
-    cleaned_ms: i64,
+    last_ms: MonotonicMillis,
+    cleaned_ms: MonotonicMillis,
     writing: Option<JoinHandle<Written>>,
     job: Job,
 }
@@ -103,7 +104,7 @@ impl SnapshotStore {
         policy: SnapshotPolicy,
         range: Range<i64>,
         jobs: &JobMonitor,
-        steady_ms: i64,
+        steady_ms: MonotonicMillis,
     ) -> Result<(Self, Option<(SnapshotId, Snapshot)>), LogError> {
         let failed =
             |error: std::io::Error| LogError::Read { offset: 0, detail: error.to_string() };
@@ -161,7 +162,7 @@ impl SnapshotStore {
         &mut self,
         id: SnapshotId,
         damage: &LogError,
-        steady_ms: i64,
+        steady_ms: MonotonicMillis,
     ) -> Result<(), LogError> {
         tracing::error!(snapshot = %id, error = %damage, "damaged metadata snapshot deleted: it is not needed");
         let retired = snapshot_file::retire(self.disk.as_ref(), &self.directory, id);
@@ -196,7 +197,11 @@ impl SnapshotStore {
 
     /// Reads and finalizes a fetched snapshot, and deletes older snapshots. An unusable snapshot is
     /// removed so that it is fetched again after a restart.
-    pub(super) fn install(&mut self, id: SnapshotId, steady_ms: i64) -> Result<Snapshot, LogError> {
+    pub(super) fn install(
+        &mut self,
+        id: SnapshotId,
+        steady_ms: MonotonicMillis,
+    ) -> Result<Snapshot, LogError> {
         self.finish();
         let disk = self.disk.as_ref();
         let directory = &self.directory;
@@ -236,11 +241,13 @@ impl SnapshotStore {
         bytes: u64,
         image: &MetadataImage,
         quorum: impl FnOnce(SnapshotId) -> QuorumRecords,
-        steady_ms: i64,
+        steady_ms: MonotonicMillis,
     ) {
         self.bytes_since = self.bytes_since.saturating_add(bytes);
-        let is_overdue =
-            self.policy.interval_ms.is_some_and(|interval| steady_ms - self.last_ms >= interval);
+        let is_overdue = self
+            .policy
+            .interval_ms
+            .is_some_and(|interval| steady_ms.millis_since(self.last_ms) >= interval);
         let is_due = self.bytes_since >= self.policy.record_bytes_max || is_overdue;
         let id = SnapshotId::of(image.provenance);
         let newest = self.kept.last_key_value().map(|(id, _)| *id);
@@ -299,7 +306,7 @@ impl SnapshotStore {
     }
 
     /// Returns the next time to check for a finished or expired snapshot.
-    pub(super) fn next_deadline(&self, steady_ms: i64) -> Option<i64> {
+    pub(super) fn next_deadline(&self, steady_ms: MonotonicMillis) -> Option<MonotonicMillis> {
         let collect = self.writing.is_some().then_some(steady_ms + COLLECT_EVERY_MS);
         let is_pending = self.kept.len() > 1 || !self.retired.is_empty();
         let clean = is_pending.then_some(self.cleaned_ms + CLEAN_EVERY_MS);
@@ -307,8 +314,8 @@ impl SnapshotStore {
     }
 
     /// Returns true once every `CLEAN_EVERY_MS`, when old snapshots should be deleted.
-    pub(super) fn is_time_to_clean(&mut self, steady_ms: i64) -> bool {
-        if steady_ms - self.cleaned_ms < CLEAN_EVERY_MS {
+    pub(super) fn is_time_to_clean(&mut self, steady_ms: MonotonicMillis) -> bool {
+        if steady_ms.millis_since(self.cleaned_ms) < CLEAN_EVERY_MS {
             return false;
         }
         self.cleaned_ms = steady_ms;
@@ -323,7 +330,7 @@ impl SnapshotStore {
         &mut self,
         log_bytes: u64,
         now_ms: i64,
-        steady_ms: i64,
+        steady_ms: MonotonicMillis,
     ) -> Option<SnapshotId> {
         let mut kept = self.kept.iter();
         let (id, oldest) = kept.next().map(|(id, kept)| (*id, *kept))?;
@@ -347,7 +354,7 @@ impl SnapshotStore {
         Some(next)
     }
 
-    fn remove_retired(&mut self, steady_ms: i64) {
+    fn remove_retired(&mut self, steady_ms: MonotonicMillis) {
         let due: Vec<_> = self.retired.extract_if(.., |(due_ms, _)| *due_ms <= steady_ms).collect();
         for (_, id) in due {
             let removed = snapshot_file::remove_retired(self.disk.as_ref(), &self.directory, id);

@@ -3,11 +3,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::properties::parse;
 use ottla_metadata::{MetadataImage, MetadataVersion, Provenance, Replayer};
 use ottla_raft::{LogIndex, LogPosition, VoterSet};
 use ottla_supervision::{JobKind, JobMonitor};
+use ottla_time::MonotonicMillis;
 use ottla_wire::Uuid;
 use ottla_wire::messages::{ConfigRecord, FeatureLevelRecord, MetadataRecord, TopicRecord};
 use ottla_world::memory::{Faults, ManualClock, MemoryDisk};
@@ -18,11 +20,11 @@ use super::snapshot_file::{self, SnapshotId};
 
 const NOW: i64 = 1_700_000_000_000;
 const DAY: i64 = 24 * 60 * 60 * 1000;
-const EPOCH: i32 = 1;
+const EPOCH: LeaderEpoch = LeaderEpoch(1);
 
 /// Returns the same time for both clocks.
 fn at(time_ms: i64) -> Now {
-    Now { wall_ms: time_ms, steady_ms: time_ms }
+    Now { wall_ms: time_ms, steady_ms: MonotonicMillis(time_ms) }
 }
 
 fn config(lines: &str) -> ServerConfig {
@@ -94,9 +96,9 @@ impl LoadedLog {
         self.replayer.batch(&records, provenance).expect("a record that fits");
         let bytes = self.log.bytes().saturating_sub(before);
         let index = LogIndex::new(VoterSet::default());
-        self.log.committed(bytes, self.replayer.image(), &index, self.now_ms);
+        self.log.committed(bytes, self.replayer.image(), &index, MonotonicMillis(self.now_ms));
         self.log.finish_snapshot();
-        self.log.clean(self.now_ms, self.now_ms).expect("cleaned");
+        self.log.clean(self.now_ms, MonotonicMillis(self.now_ms)).expect("cleaned");
     }
 
     fn snapshots(&self) -> Vec<SnapshotId> {
@@ -269,11 +271,12 @@ fn snapshot_of_kafka_is_read_and_written_again() {
     let bytes = include_bytes!("../../../../tests/golden/metadata/kafka-4.3.1.checkpoint");
     let disk = disk();
     let directory = Path::new("/data");
-    let id = SnapshotId { offset: 349, epoch: 1 };
+    let id = SnapshotId { offset: 349, epoch: LeaderEpoch(1) };
     let path = directory.join(format!("{id}.checkpoint"));
     ottla_world::disk::replace_file(disk.as_ref(), &path, bytes).expect("written");
     let kafkas = snapshot_file::read(disk.as_ref(), directory, id).expect("Kafka's snapshot");
-    let provenance = Provenance { offset: 348, epoch: 1, timestamp_ms: kafkas.timestamp_ms };
+    let provenance =
+        Provenance { offset: 348, epoch: LeaderEpoch(1), timestamp_ms: kafkas.timestamp_ms };
     let mut replayer = Replayer::default();
     replayer.snapshot(&kafkas.records, provenance).expect("records that fit");
     let image = replayer.image();

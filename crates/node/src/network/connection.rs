@@ -18,6 +18,7 @@ use bytes::Bytes;
 use ottla_broker::metrics::requests::Phase;
 use ottla_broker::{Answer, Broker, Connection};
 use ottla_security::sasl::Claim;
+use ottla_time::MonotonicTime;
 use ottla_wire::ApiKey;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -261,7 +262,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
     }
 
     /// Handles the request at the front of the inbox.
-    async fn request(&mut self, length: i32, arrived: Duration) -> Result<(), Disconnect> {
+    async fn request(&mut self, length: i32, arrived: MonotonicTime) -> Result<(), Disconnect> {
         let length = match usize::try_from(length) {
             Ok(length) if length <= self.limits.request_bytes_max => length,
             _ => return Err(oversized(length, self.limits.request_limit())),
@@ -279,7 +280,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
                 _ => self.pipeline.clear().await?,
             }
         }
-        let queued = self.broker.monotonic().saturating_sub(arrived);
+        let queued = self.broker.monotonic().duration_since(arrived);
         self.broker.requests.add(number, Phase::Queue, queued);
         let mut request = InFlight { api: number, bytes: length, share };
         let renewed = self.login.as_ref().map(|login| Arc::clone(login.connection()));

@@ -190,6 +190,7 @@ mod tests {
     use std::net::Ipv4Addr;
     use std::sync::Arc;
 
+    use ottla_ids::NodeId;
     use ottla_wire::messages::client_quota_record::EntityData;
     use ottla_wire::messages::{ClientQuotaRecord, MetadataRecord};
 
@@ -205,7 +206,7 @@ mod tests {
 
     fn values(pairs: &[(&str, &str)]) -> BrokerValues {
         let pairs = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        BrokerValues::new(Arc::new(pairs.collect()), 1, &MetadataImage::empty())
+        BrokerValues::new(Arc::new(pairs.collect()), NodeId(1), &MetadataImage::empty())
     }
 
     fn names(all: &[&str]) -> ListenerNames {

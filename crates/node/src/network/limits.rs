@@ -233,6 +233,8 @@ mod tests {
     use std::pin::pin;
     use std::task::{Context, Waker};
 
+    use ottla_ids::NodeId;
+
     use super::*;
 
     const A: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 1));
@@ -240,7 +242,7 @@ mod tests {
 
     fn values(pairs: &[(&str, &str)]) -> BrokerValues {
         let pairs = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        BrokerValues::new(Arc::new(pairs.collect()), 1, &MetadataImage::empty())
+        BrokerValues::new(Arc::new(pairs.collect()), NodeId(1), &MetadataImage::empty())
     }
 
     fn limits(pairs: &[(&str, &str)], listeners: &[&str]) -> Arc<Limits> {

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_broker::{Broker, Connection, Mute};
+use ottla_ids::NodeId;
 use ottla_security::Principal;
 use ottla_security::quota::Decision;
 use ottla_security::sasl::Claim;
@@ -239,7 +240,7 @@ pub struct NetworkOptions {
     pub idle: Duration,
     /// `queued.max.request.bytes`.
     pub queued_bytes_max: i64,
-    pub node_id: i32,
+    pub node_id: NodeId,
 }
 
 /// The bound listeners of a broker or controller, each with its authentication state.
@@ -321,7 +322,7 @@ static NEXT_CONNECTION: AtomicU64 = AtomicU64::new(0);
 struct Guard {
     security: Arc<ListenerAuthentication>,
     slots: Arc<LoginSlots>,
-    node_id: i32,
+    node_id: NodeId,
 }
 
 async fn accept<S: Service>(

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_coordinator_runtime::metrics::Families;
+use ottla_ids::NodeId;
 use ottla_metadata::config::{BrokerValues, ServerConfig};
 use ottla_metadata::{MetadataDelta, MetadataImage};
 
@@ -22,7 +23,7 @@ pub(crate) struct NodeLimits {
 
 impl NodeLimits {
     /// Creates the limits from the static configuration, which applies until metadata is loaded.
-    pub fn new(config: &ServerConfig, node_id: i32, endpoints: &Endpoints) -> Self {
+    pub fn new(config: &ServerConfig, node_id: NodeId, endpoints: &Endpoints) -> Self {
         let file = Arc::new(config.values().clone());
         let values = BrokerValues::new(file, node_id, &MetadataImage::empty());
         let names = |endpoints: &[Endpoint]| {
@@ -44,7 +45,7 @@ impl NodeLimits {
     }
 
     /// Returns a metadata subscriber that updates the limits on a controller-only node.
-    pub fn publisher(&self, config: &ServerConfig, node_id: i32) -> Publish {
+    pub fn publisher(&self, config: &ServerConfig, node_id: NodeId) -> Publish {
         let limits = self.clone();
         let file = Arc::new(config.values().clone());
         Box::new(move |image: &Arc<MetadataImage>, delta: &MetadataDelta| {

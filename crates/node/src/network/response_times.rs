@@ -1,15 +1,15 @@
 //! Measures response queue time and response send time for the request metrics.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_broker::Broker;
 use ottla_broker::metrics::requests::Phase;
+use ottla_time::MonotonicTime;
 
 /// The API key and completion time of each unsent response.
 pub(super) struct ResponseTimes {
     broker: Arc<Broker>,
-    waiting: Vec<(i16, Duration)>,
+    waiting: Vec<(i16, MonotonicTime)>,
 }
 
 impl std::fmt::Debug for ResponseTimes {
@@ -29,16 +29,16 @@ impl ResponseTimes {
     }
 
     /// Returns the start time of a send, or `None` if no response is ready.
-    pub(super) fn begin(&self) -> Option<Duration> {
+    pub(super) fn begin(&self) -> Option<MonotonicTime> {
         (!self.waiting.is_empty()).then(|| self.broker.monotonic())
     }
 
     /// Records that all ready responses have been sent.
-    pub(super) fn done(&mut self, begun: Option<Duration>) {
+    pub(super) fn done(&mut self, begun: Option<MonotonicTime>) {
         let Some(begun) = begun else { return };
-        let took = self.broker.monotonic().saturating_sub(begun);
+        let took = self.broker.monotonic().duration_since(begun);
         for (api, ready) in self.waiting.drain(..) {
-            self.broker.requests.add(api, Phase::ResponseQueue, begun.saturating_sub(ready));
+            self.broker.requests.add(api, Phase::ResponseQueue, begun.duration_since(ready));
             self.broker.requests.add(api, Phase::Send, took);
         }
     }

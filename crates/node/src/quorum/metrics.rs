@@ -3,6 +3,7 @@
 use std::fmt;
 
 use ottla_coordinator_runtime::metrics::Families;
+use ottla_ids::NodeId;
 use ottla_metadata::{MetadataImage, NO_LEADER, PartitionImage};
 
 use super::QuorumState;
@@ -13,7 +14,7 @@ type Gauge = (&'static str, &'static str, i64);
 /// Writes the metrics. Only controllers report cluster-wide metrics.
 pub(crate) fn write(
     metrics: &mut Families<'_>,
-    node_id: i32,
+    node_id: NodeId,
     is_controller: bool,
     state: &QuorumState,
     image: &MetadataImage,
@@ -24,12 +25,12 @@ pub(crate) fn write(
         (
             "server_raft_metrics_current_leader",
             "Id of the active controller; -1 while there is none",
-            controller.map_or(-1, |controller| controller.id.into()),
+            controller.map_or(-1, |controller| controller.id.0.into()),
         ),
         (
             "server_raft_metrics_current_epoch",
             "Epoch of the active controller",
-            controller.map_or(provenance.epoch, |controller| controller.epoch).into(),
+            controller.map_or(provenance.epoch, |controller| controller.epoch).0.into(),
         ),
         (
             "server_broker_metadata_metrics_last_applied_record_offset",
@@ -100,6 +101,7 @@ fn of_cluster(is_active: bool, image: &MetadataImage) -> [Gauge; 7] {
 #[cfg(test)]
 mod tests {
     use ottla_coordinator_runtime::metrics::page;
+    use ottla_ids::LeaderEpoch;
     use ottla_wire::messages::{
         MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord,
     };
@@ -113,7 +115,7 @@ mod tests {
         let topic_id = ottla_wire::Uuid::from_halves(1, 1);
         let topic = TopicRecord { name: "t".to_owned(), topic_id, ..TopicRecord::default() };
         image.apply(&MetadataRecord::Topic(topic)).expect("a topic");
-        for (partition_id, leader) in [(0, 1), (1, 1), (2, NO_LEADER)] {
+        for (partition_id, leader) in [(0, 1), (1, 1), (2, NO_LEADER.0)] {
             let record = PartitionRecord {
                 partition_id,
                 topic_id,
@@ -127,14 +129,15 @@ mod tests {
             let record = RegisterBrokerRecord { broker_id, fenced, ..Default::default() };
             image.apply(&MetadataRecord::RegisterBroker(record)).expect("a broker");
         }
-        let controller = ControllerAddress { id: 1, epoch: 7, address: String::new() };
+        let controller =
+            ControllerAddress { id: NodeId(1), epoch: LeaderEpoch(7), address: String::new() };
         let state = QuorumState { controller: Some(controller), ..QuorumState::default() };
         let page_of = |node_id, is_controller| {
             let state = state.clone();
             let image = image.clone();
             page(move |metrics| write(metrics, node_id, is_controller, &state, &image))
         };
-        let text = page_of(1, true);
+        let text = page_of(NodeId(1), true);
         for line in [
             "kafka_server_raft_metrics_current_leader 1",
             "kafka_server_raft_metrics_current_epoch 7",
@@ -147,7 +150,7 @@ mod tests {
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is not in\n{text}");
         }
-        let text = page_of(2, false);
+        let text = page_of(NodeId(2), false);
         assert!(text.contains("current_leader 1\n") && !text.contains("kafka_controller"));
     }
 }

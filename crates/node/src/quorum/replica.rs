@@ -23,6 +23,7 @@ use ottla_raft::{
     Token, VoterSet,
 };
 use ottla_supervision::JobMonitor;
+use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::codec::Records;
 use ottla_wire::messages::ResponseBody;
@@ -107,7 +108,7 @@ pub(super) struct Replica {
     next_token: u64,
     has_stopped: bool,
     /// The shutdown deadline.
-    stop_by: i64,
+    stop_by: MonotonicMillis,
 }
 
 /// First effects of a loaded replica.
@@ -119,7 +120,7 @@ pub(super) struct FirstStep {
 
 impl ReplicaParts {
     fn now(&self) -> Now {
-        Now { wall_ms: self.clock.now_ms(), steady_ms: self.steady.now_ms() }
+        Now { wall_ms: self.clock.now_ms(), steady_ms: self.steady.now() }
     }
 
     /// Opens the log.
@@ -188,7 +189,7 @@ impl Replica {
         require_supported(publisher.image(), parts.controller.as_ref())?;
         let replayed_bytes = replayed.map_err(damaged)?;
         let seed = parts.random.next_u64();
-        let now_ms = parts.steady.now_ms();
+        let now_ms = parts.steady.now();
         let (quorum, effects) = Quorum::start(config, index, election, seed, now_ms);
         let replica = Self {
             parts: Arc::clone(parts),
@@ -202,7 +203,7 @@ impl Replica {
             callers: HashMap::new(),
             next_token: 0,
             has_stopped: false,
-            stop_by: i64::MAX,
+            stop_by: MonotonicMillis::MAX,
         };
         Ok((replica, FirstStep { effects, replayed_bytes }))
     }
@@ -218,8 +219,9 @@ impl Replica {
     /// The log cannot be written.
     pub fn begin(&mut self, first: FirstStep) -> Result<(), LogError> {
         self.log.commit_before(self.applied)?;
-        let steady_ms = self.parts.steady.now_ms();
-        let (image, index) = (self.publisher.image(), self.quorum.log());
+        let steady_ms = self.parts.steady.now();
+        let image = self.publisher.image();
+        let index = self.quorum.log();
         self.log.committed(first.replayed_bytes, image, index, steady_ms);
         self.channels.image.store(Arc::new(image.clone()));
         if self.quorum.log().kraft_version() > 0 {
@@ -238,10 +240,10 @@ impl Replica {
         let mut begun_ms = self.now().steady_ms;
         while !self.has_stopped() {
             let wait_max = self.sleep();
-            let turn_ms = self.now().steady_ms - begun_ms;
+            let turn_ms = self.now().steady_ms.millis_since(begun_ms);
             let woken = self.channels.inbox.wait(wait_max);
             let now = self.now();
-            let slept_ms = now.steady_ms - begun_ms - turn_ms;
+            let slept_ms = now.steady_ms.millis_since(begun_ms) - turn_ms;
             let late_ms = slept_ms - i64::try_from(wait_max.as_millis()).unwrap_or(i64::MAX);
             if let Some(active) = self.active.as_mut().filter(|_| turn_ms.max(late_ms) > STALL_MS) {
                 active.record_stall(now);
@@ -260,13 +262,13 @@ impl Replica {
         for message in woken.messages {
             self.receive(message)?;
         }
-        if self.quorum.next_deadline() <= self.parts.steady.now_ms() {
+        if self.quorum.next_deadline() <= self.parts.steady.now() {
             self.step(Event::Tick)?;
         }
         self.decide()?;
         self.clean()?;
         if woken.is_stop_requested {
-            self.stop_by = self.parts.steady.now_ms() + SUCCESSION_MS;
+            self.stop_by = self.parts.steady.now() + SUCCESSION_MS;
             self.step(Event::Shutdown)?;
         }
         Ok(())
@@ -275,7 +277,7 @@ impl Replica {
     /// Returns true once the process may exit, because another controller is active or none can be
     /// elected.
     pub fn has_stopped(&self) -> bool {
-        self.has_stopped || self.stop_by <= self.parts.steady.now_ms()
+        self.has_stopped || self.stop_by <= self.parts.steady.now()
     }
 
     /// Closes the log.
@@ -312,11 +314,12 @@ impl Replica {
         if self.active.as_ref().is_some_and(|active| !active.has_begun()) {
             return Duration::ZERO;
         }
-        let now_ms = self.parts.steady.now_ms();
+        let now_ms = self.parts.steady.now();
         let controller = self.active.as_ref().and_then(ActiveController::next_deadline);
         let deadlines = [self.log.next_deadline(now_ms), controller];
-        let next = deadlines.into_iter().flatten().fold(self.quorum.next_deadline(), i64::min);
-        let left = next.min(self.stop_by).saturating_sub(now_ms);
+        let next =
+            deadlines.into_iter().flatten().fold(self.quorum.next_deadline(), MonotonicMillis::min);
+        let left = next.min(self.stop_by).millis_since(now_ms);
         Duration::from_millis(u64::try_from(left).unwrap_or(0)).min(SLEEP_MAX)
     }
 
@@ -358,7 +361,7 @@ impl Replica {
             active.activate([random.next_u64(), random.next_u64()], begun)?;
         }
         for _ in 0..ROUND_REQUESTS_MAX {
-            if self.parts.steady.now_ms() - begun.steady_ms > ROUND_MS {
+            if self.parts.steady.now().millis_since(begun.steady_ms) > ROUND_MS {
                 break;
             }
             let Some(next) = self.channels.inbox.next_request() else { break };
@@ -416,7 +419,7 @@ impl Replica {
     }
 
     fn step(&mut self, event: Event) -> Result<(), LogError> {
-        let effects = self.quorum.step(event, self.parts.steady.now_ms());
+        let effects = self.quorum.step(event, self.parts.steady.now());
         let has_lost_majority = self.quorum.has_lost_majority();
         self.channels.state.send_if_modified(|state| {
             std::mem::replace(&mut state.has_lost_majority, has_lost_majority) != has_lost_majority
@@ -470,7 +473,7 @@ impl Replica {
         if let Some(level) = first_unsupported(levels) {
             return Err(level.into());
         }
-        self.log.committed(bytes, image, self.quorum.log(), self.parts.steady.now_ms());
+        self.log.committed(bytes, image, self.quorum.log(), self.parts.steady.now());
         self.share_image();
         let Some(active) = &mut self.active else { return Ok(()) };
         active.respond_before(end);
@@ -541,7 +544,7 @@ impl Replica {
     /// Deletes old snapshots, and reports new ones to the quorum.
     fn clean(&mut self) -> Result<(), LogError> {
         let start = self.log.start();
-        self.log.clean(self.parts.clock.now_ms(), self.parts.steady.now_ms())?;
+        self.log.clean(self.parts.clock.now_ms(), self.parts.steady.now())?;
         if let Some((id, bytes)) = self.log.newest_snapshot()
             && self.known_snapshot != Some(id)
         {
@@ -557,7 +560,8 @@ impl Replica {
     fn leader_changed(&mut self, leadership: Leadership) {
         self.resign(ErrorCode::NotController);
         let is_own = leadership.leader == Some(self.parts.quorum.replica.id);
-        if let (true, Some(settings)) = (is_own, &self.parts.controller)
+        if is_own
+            && let Some(settings) = &self.parts.controller
             && let Some(position) = self.quorum.append_position()
         {
             let (image, is_open) =
@@ -573,11 +577,18 @@ impl Replica {
         let epoch = leadership.epoch;
         match &controller {
             _ if self.quorum.log().voters().len() == 1 && is_own => {}
-            Some(_) if is_own => tracing::info!(epoch, "this node is the active controller"),
-            Some(ControllerAddress { id, address, .. }) => {
-                tracing::info!(controller = id, epoch, address, "following the active controller");
+            Some(_) if is_own => {
+                tracing::info!(epoch = epoch.0, "this node is the active controller")
             }
-            None => tracing::info!(epoch, "looking for the active controller"),
+            Some(ControllerAddress { id, address, .. }) => {
+                tracing::info!(
+                    controller = id.0,
+                    epoch = epoch.0,
+                    address,
+                    "following the active controller"
+                );
+            }
+            None => tracing::info!(epoch = epoch.0, "looking for the active controller"),
         }
         self.channels.state.send_modify(|state| state.controller = controller);
     }

@@ -1,5 +1,6 @@
 //! Builds the Raft settings (voters, addresses and timeouts) from a node's configuration.
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_raft::{Address, Endpoints, QuorumConfig, ReplicaKey, Timeouts, VersionRange, VoterSet};
 
@@ -85,7 +86,7 @@ fn endpoints(config: &ServerConfig, own: &OwnReplica<'_>) -> Endpoints {
     }
 }
 
-fn static_voters(config: &ServerConfig) -> Result<Vec<(i32, Address)>, StartError> {
+fn static_voters(config: &ServerConfig) -> Result<Vec<(NodeId, Address)>, StartError> {
     let key = "controller.quorum.voters";
     let voters = config.list(key);
     let parsed = voters.iter().map(|voter| {
@@ -144,7 +145,7 @@ mod tests {
     fn read(lines: &str, is_by_itself: bool) -> Result<(QuorumConfig, VoterSet), StartError> {
         let (config, _) = ServerConfig::new(parse(lines)).expect("valid values");
         let own = OwnReplica {
-            key: ReplicaKey { id: 1, directory_id: Uuid::ONE },
+            key: ReplicaKey { id: NodeId(1), directory_id: Uuid::ONE },
             cluster_id: "cluster",
             membership: Membership {
                 is_broker: true,
@@ -172,13 +173,13 @@ mod tests {
 
     #[test]
     fn voters_come_from_the_configuration_or_default_to_this_node() {
-        let ids = |lines: &str, is_by_itself| -> Vec<i32> {
+        let ids = |lines: &str, is_by_itself| -> Vec<NodeId> {
             let (_, voters) = read(lines, is_by_itself).expect("valid");
             voters.iter().map(|voter| voter.key.id).collect()
         };
-        assert_eq!(ids("", true), [1]);
+        assert_eq!(ids("", true), [NodeId(1)]);
         assert!(ids("controller.quorum.bootstrap.servers=a:1,[::1]:2", false).is_empty());
-        assert_eq!(ids("controller.quorum.voters=1@a:1,2@[::1]:2", false), [1, 2]);
+        assert_eq!(ids("controller.quorum.voters=1@a:1,2@[::1]:2", false), [NodeId(1), NodeId(2)]);
         for wrong in ["controller.quorum.voters=a:1", "controller.quorum.bootstrap.servers=a"] {
             assert!(read(wrong, false).is_err_and(|error| error.hint.is_some()), "{wrong}");
         }

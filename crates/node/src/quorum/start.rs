@@ -10,6 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use ottla_connection::{Network, Security};
 use ottla_metadata::{MetadataDelta, MetadataImage};
+use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -162,10 +163,10 @@ fn reopen(
 fn refuse(handover: &mut Handover, parts: &ReplicaParts, surroundings: &QuorumChannels) -> bool {
     let QuorumChannels { inbox, state, .. } = surroundings;
     let take_for_active = |controller| state.send_modify(|state| state.controller = controller);
-    let due = parts.clock.monotonic() + REOPEN_PAUSE;
-    let mut guess_due = Duration::ZERO;
+    let due = parts.clock.monotonic_time() + REOPEN_PAUSE;
+    let mut guess_due = MonotonicTime::ZERO;
     loop {
-        let now = parts.clock.monotonic();
+        let now = parts.clock.monotonic_time();
         if due <= now {
             take_for_active(None);
             return true;
@@ -175,7 +176,7 @@ fn refuse(handover: &mut Handover, parts: &ReplicaParts, surroundings: &QuorumCh
             take_for_active(handover.others.front().cloned());
             guess_due = now + CONTROLLER_GUESS_TIME;
         }
-        let woken = inbox.wait(due.min(guess_due) - now);
+        let woken = inbox.wait(due.min(guess_due).duration_since(now));
         if woken.is_stop_requested {
             return false;
         }

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_wire::ErrorCode;
 
 /// The ID, epoch and address of a controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControllerAddress {
-    pub id: i32,
-    pub epoch: i32,
+    pub id: NodeId,
+    pub epoch: LeaderEpoch,
     /// `host:port`.
     pub address: String,
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_object_store::{ObjectStore, StoreError};
 use tokio::time::Instant;
 
@@ -32,7 +33,7 @@ pub(super) async fn with_request_timeout<T>(
 }
 
 /// Returns true while the node is the active controller.
-pub(super) fn is_active(quorum: &QuorumHandle, node_id: i32) -> bool {
+pub(super) fn is_active(quorum: &QuorumHandle, node_id: NodeId) -> bool {
     quorum.state().borrow().controller.as_ref().is_some_and(|active| active.id == node_id)
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ottla_broker::{Broker, MetadataTopicShape, RemoteMetadata, RemoteMetadataParts};
+use ottla_ids::BrokerEpoch;
 use ottla_metadata::config::tiering::{
     DISKLESS_ENABLE, METADATA_PREFIX, Retention, SEGMENTS_TOPIC, STORE_URL, SYSTEM_ENABLE,
     is_enabled,
@@ -84,7 +85,7 @@ impl Tiering {
         broker: &Arc<Broker>,
         environment: &Environment,
         metadata_directory: &Path,
-        broker_epoch: i64,
+        broker_epoch: BrokerEpoch,
     ) -> RunningTiering {
         tracing::info!(store = self.store.url(""), "tiered storage is on");
         let parts = RemoteMetadataParts {

@@ -9,6 +9,7 @@ use arc_swap::ArcSwap;
 use ottla_coordinator_runtime::metrics::Families;
 use ottla_iceberg::{Incidents, PartitionHistory};
 use ottla_supervision::{Job, JobKind, JobMonitor};
+use ottla_time::MonotonicTime;
 
 /// Allowed table lag in addition to two commit intervals. It covers a failover and a round of table
 /// maintenance.
@@ -82,7 +83,7 @@ pub(super) struct Reporter {
 #[derive(Clone, Copy)]
 struct Target {
     offset: i64,
-    since: Duration,
+    since: MonotonicTime,
 }
 
 impl TableReports {
@@ -120,7 +121,12 @@ impl Reporter {
     }
 
     /// Replaces the last report. `now` is on the monotonic clock.
-    pub(super) fn report(&mut self, observations: &[Observation<'_>], now: Duration, now_ms: i64) {
+    pub(super) fn report(
+        &mut self,
+        observations: &[Observation<'_>],
+        now: MonotonicTime,
+        now_ms: i64,
+    ) {
         let mut reports = BTreeMap::<String, TopicReport>::new();
         let mut lagging = Vec::new();
         let previous_targets = std::mem::take(&mut self.targets);
@@ -133,7 +139,7 @@ impl Reporter {
                 let target = target
                     .filter(|target| target.offset > observed.table_offset)
                     .unwrap_or(Target { offset: observed.end_offset, since: now });
-                let waited = now.saturating_sub(target.since);
+                let waited = now.duration_since(target.since);
                 report.lag_offsets += lag;
                 report.lag_seconds = report.lag_seconds.max(waited.as_secs());
                 if waited > observed.commit_interval.saturating_mul(2).saturating_add(LAG_ALLOWANCE)
@@ -198,16 +204,16 @@ mod tests {
     fn table_that_keeps_up_with_a_busy_topic_is_not_listed_and_one_that_stands_still_is() {
         let (mut reporter, failing) = reporter();
         for minute in 0..10_i64 {
-            let now = Duration::from_mins(minute.unsigned_abs());
+            let now = MonotonicTime(Duration::from_mins(minute.unsigned_abs()));
             reporter.report(&[observation(minute * 100, minute * 100 + 100)], now, 0);
             assert!(failing().is_empty());
         }
-        reporter.report(&[observation(900, 1500)], Duration::from_mins(14), 0);
+        reporter.report(&[observation(900, 1500)], MonotonicTime(Duration::from_mins(14)), 0);
         assert_eq!(failing(), ["iceberg-lag"]);
         let expected = TopicReport { lag_offsets: 600, lag_seconds: 300, ..TopicReport::default() };
         assert_eq!(reporter.reports.0.load()["t"], expected);
 
-        reporter.report(&[observation(1500, 1500)], Duration::from_mins(15), 0);
+        reporter.report(&[observation(1500, 1500)], MonotonicTime(Duration::from_mins(15)), 0);
         assert!(failing().is_empty());
         assert_eq!(reporter.reports.0.load()["t"], TopicReport::default());
     }
@@ -219,11 +225,11 @@ mod tests {
         let history =
             PartitionHistory { last_record: None, bad_records: incidents.clone(), gaps: incidents };
         let observed = [Observation { history: Some(&history), ..observation(5, 5) }];
-        reporter.report(&observed, Duration::ZERO, 0);
+        reporter.report(&observed, MonotonicTime::ZERO, 0);
         assert_eq!(failing(), ["iceberg-bad-records", "iceberg-gap"]);
-        reporter.report(&observed, Duration::ZERO, BAD_RECORD_LISTED_MS);
+        reporter.report(&observed, MonotonicTime::ZERO, BAD_RECORD_LISTED_MS);
         assert_eq!(failing(), ["iceberg-gap"]);
-        reporter.report(&observed, Duration::ZERO, GAP_LISTED_MS);
+        reporter.report(&observed, MonotonicTime::ZERO, GAP_LISTED_MS);
         assert!(failing().is_empty());
         assert_eq!(reporter.reports.0.load()["t"].gaps, 2);
     }

@@ -1,6 +1,7 @@
 //! Encodes the files of a formatted metadata directory, as Kafka's `storage format` does.
 
 use bytes::{Bytes, BytesMut};
+use ottla_ids::NodeId;
 use ottla_wire::Uuid;
 use ottla_wire::codec::Message;
 use ottla_wire::messages::voters_record::{Endpoint, KRaftVersionFeature, Voter as VoterRecord};
@@ -15,7 +16,7 @@ type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
 /// A voter in the controller quorum and its address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Voter {
-    pub id: i32,
+    pub id: NodeId,
     pub directory: Uuid,
     pub host: String,
     pub port: u16,
@@ -59,7 +60,7 @@ pub fn voters(kraft_version: i16, voters: &[Voter], listener: &str, now_ms: i64)
     let version =
         KRaftVersionRecord { k_raft_version: kraft_version, ..KRaftVersionRecord::default() };
     let record = |voter: &Voter| VoterRecord {
-        voter_id: voter.id,
+        voter_id: voter.id.0,
         voter_directory_id: voter.directory,
         endpoints: vec![Endpoint {
             name: listener.to_owned(),

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_wire::Uuid;
 use ottla_world::disk::replace_file;
@@ -29,7 +30,7 @@ pub fn listener_name(config: &ServerConfig) -> String {
 
 /// Describes this node as a voter, with the address of its controller listener.
 #[must_use]
-pub fn own_voter(config: &ServerConfig, id: i32, directory: Uuid) -> Voter {
+pub fn own_voter(config: &ServerConfig, id: NodeId, directory: Uuid) -> Voter {
     let name = listener_name(config);
     let listed = [config.list("advertised.listeners"), config.list("listeners")].concat();
     let address = listed.iter().find_map(|listener| {
@@ -46,7 +47,7 @@ pub fn own_voter(config: &ServerConfig, id: i32, directory: Uuid) -> Voter {
 /// The metadata directory of a new cluster, to be formatted.
 pub struct MetadataFormat<'a> {
     pub config: &'a ServerConfig,
-    pub node_id: i32,
+    pub node_id: NodeId,
     pub cluster_id: &'a str,
     /// `metadata.log.dir`.
     pub directory: &'a Path,
@@ -100,6 +101,7 @@ impl MetadataFormat<'_> {
 
 #[cfg(test)]
 mod tests {
+    use ottla_ids::LeaderEpoch;
     use ottla_metadata::config::properties::parse;
     use ottla_world::memory::{MemoryDisk, SeededRandom};
 
@@ -118,16 +120,16 @@ mod tests {
             disk.create_dir_all(directory).expect("a directory");
             let format = MetadataFormat {
                 config: &config,
-                node_id: 4,
+                node_id: NodeId(4),
                 cluster_id: "some-cluster",
                 directory,
                 now_ms: 1_700_000_000_000,
             };
             format.write(disk.as_ref(), &SeededRandom::new(1)).expect("written");
             let properties = MetaProperties::read(disk.as_ref(), directory).expect("readable");
-            assert_eq!(properties.expect("written").node_id, Some(4));
+            assert_eq!(properties.expect("written").node_id, Some(NodeId(4)));
             let log = directory.join(DIRECTORY);
-            let first = SnapshotId { offset: 0, epoch: 0 };
+            let first = SnapshotId { offset: 0, epoch: LeaderEpoch(0) };
             let found = snapshot_file::read(disk.as_ref(), &log, first).ok();
             assert_eq!(found.map(|found| found.quorum.kraft_version()), kraft_version);
         }

@@ -1,6 +1,7 @@
 //! Builds the requests that brokers send to the controller.
 
 use ottla_controller::Request;
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::image::VersionRange;
 use ottla_metadata::version::SUPPORTED_FEATURES;
 use ottla_sim::Dice;
@@ -16,11 +17,11 @@ pub type Asked = (RequestBody, i16);
 /// The process that registers.
 #[derive(Clone, Copy, Debug)]
 pub struct Registrant {
-    pub broker_id: i32,
+    pub broker_id: NodeId,
     pub incarnation_id: Uuid,
     pub directory_id: Uuid,
     /// The previous broker epoch after a clean shutdown, otherwise -1.
-    pub previous_epoch: i64,
+    pub previous_epoch: BrokerEpoch,
 }
 
 pub fn registration(registrant: Registrant) -> Asked {
@@ -32,23 +33,28 @@ pub fn registration(registrant: Registrant) -> Asked {
     };
     let listener = Listener { name: "PLAINTEXT".to_owned(), port: 1, ..Listener::default() };
     let request = BrokerRegistrationRequest {
-        broker_id: registrant.broker_id,
+        broker_id: registrant.broker_id.0,
         cluster_id: CLUSTER_ID.to_owned(),
         incarnation_id: registrant.incarnation_id,
         listeners: vec![listener],
         features: SUPPORTED_FEATURES.iter().map(feature).collect(),
         log_dirs: vec![registrant.directory_id],
-        previous_broker_epoch: registrant.previous_epoch,
+        previous_broker_epoch: registrant.previous_epoch.0,
         ..BrokerRegistrationRequest::default()
     };
     (request.into(), 4)
 }
 
 /// Builds a heartbeat for a broker that has read the metadata up to `read_up_to`.
-pub fn heartbeat(broker_id: i32, epoch: i64, read_up_to: i64, want_shut_down: bool) -> Asked {
+pub fn heartbeat(
+    broker_id: NodeId,
+    epoch: BrokerEpoch,
+    read_up_to: i64,
+    want_shut_down: bool,
+) -> Asked {
     let request = BrokerHeartbeatRequest {
-        broker_id,
-        broker_epoch: epoch,
+        broker_id: broker_id.0,
+        broker_epoch: epoch.0,
         current_metadata_offset: read_up_to,
         want_shut_down,
         ..BrokerHeartbeatRequest::default()

@@ -6,6 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_controller::Response;
+use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_metadata::{MetadataDelta, MetadataImage};
 use ottla_replicas::fixture::replication::{FollowerFetch, SimulatedBroker, next_fetch};
 use ottla_replicas::{LoadError, Partition, ReplicaManager, assignment_request};
@@ -32,9 +33,9 @@ const SHRINK_MS: i64 = 500;
 /// A request to the controller.
 pub enum BrokerRequest {
     Register(Registrant),
-    Heartbeat { broker_id: i32, epoch: i64, read_up_to: i64, leaves: bool },
-    ChangeInSyncSets { broker_id: i32, epoch: i64, proposals: Proposals },
-    AssignDirectories { broker_id: i32, epoch: i64, directories: Vec<DirectoryData> },
+    Heartbeat { broker_id: NodeId, epoch: BrokerEpoch, read_up_to: i64, leaves: bool },
+    ChangeInSyncSets { broker_id: NodeId, epoch: BrokerEpoch, proposals: Proposals },
+    AssignDirectories { broker_id: NodeId, epoch: BrokerEpoch, directories: Vec<DirectoryData> },
 }
 
 impl BrokerRequest {
@@ -46,8 +47,8 @@ impl BrokerRequest {
             }
             Self::ChangeInSyncSets { broker_id, epoch, proposals } => {
                 let request = AlterPartitionRequest {
-                    broker_id: *broker_id,
-                    broker_epoch: *epoch,
+                    broker_id: broker_id.0,
+                    broker_epoch: epoch.0,
                     topics: topics(proposals),
                     ..AlterPartitionRequest::default()
                 };
@@ -70,7 +71,7 @@ struct InFlightRequest {
 /// An in-flight fetch for a partition.
 struct Fetching {
     number: u64,
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     since: i64,
 }
 
@@ -78,7 +79,7 @@ pub struct BrokerProcess {
     pub id: ProcessId,
     pub partitions: Arc<ReplicaManager>,
     /// The broker epoch, once registered.
-    pub epoch: Option<i64>,
+    pub epoch: Option<BrokerEpoch>,
     /// True once a controlled shutdown has been requested.
     pub leaves: bool,
     /// True once leadership has moved to other brokers.
@@ -116,7 +117,7 @@ impl BrokerProcess {
         let partitions = broker.open(&image)?;
         let registrant = Registrant {
             broker_id: broker.id,
-            incarnation_id: Uuid::from_halves(broker.id.unsigned_abs().into(), number),
+            incarnation_id: Uuid::from_halves(broker.id.0.unsigned_abs().into(), number),
             directory_id: broker.directory_id(),
             previous_epoch: partitions.previous_epoch(&image),
         };
@@ -146,7 +147,7 @@ impl BrokerProcess {
     /// registration.
     pub fn follow(&mut self, image: &Arc<MetadataImage>, now_ms: i64) {
         let offset = image.provenance.offset;
-        let is_registered = self.epoch.is_some_and(|epoch| epoch <= offset);
+        let is_registered = self.epoch.is_some_and(|epoch| epoch.0 <= offset);
         let known = self.image.provenance.offset;
         if !is_registered || offset <= known {
             return;
@@ -236,13 +237,16 @@ impl BrokerProcess {
     }
 
     /// Returns a partition's leader and next fetch, or `None` while a fetch is in flight.
-    pub fn fetch(&mut self, index: i32, now: i64) -> Option<(i32, Exchange)> {
+    pub fn fetch(&mut self, index: i32, now: i64) -> Option<(NodeId, Exchange)> {
         let partition = self.partition(index)?;
         let (leader, leader_epoch) = partition.leader();
         let is_awaited = |known: &Fetching| {
             known.leader_epoch == leader_epoch && now < known.since + REQUEST_TIMEOUT_MS
         };
-        if leader < 0 || leader == self.id.0 || self.fetching.get(&index).is_some_and(is_awaited) {
+        if !leader.is_valid()
+            || leader == self.id.0
+            || self.fetching.get(&index).is_some_and(is_awaited)
+        {
             return None;
         }
         let fetch = next_fetch(&partition, leader_epoch)?;
@@ -279,7 +283,8 @@ impl BrokerProcess {
     fn answered(&mut self, broker_request: &BrokerRequest, response: ResponseBody) {
         match (broker_request, response) {
             (BrokerRequest::Register(_), ResponseBody::BrokerRegistration(response)) => {
-                self.epoch = (response.error_code == 0).then_some(response.broker_epoch);
+                self.epoch =
+                    (response.error_code == 0).then_some(BrokerEpoch(response.broker_epoch));
             }
             (BrokerRequest::Heartbeat { leaves, .. }, ResponseBody::BrokerHeartbeat(response)) => {
                 self.has_left |= *leaves && response.should_shut_down;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::{MetadataImage, PartitionImage};
 use ottla_replicas::Partition;
 use ottla_replicas::fixture::replication::{SimulatedBroker, answer, take_in};
@@ -19,7 +20,7 @@ use super::hosts::Hosts;
 use super::ledger::Ledger;
 use super::network::{CONTROLLERS, Message, Network, ProcessId};
 
-const BROKERS: [i32; 3] = [1, 2, 3];
+const BROKERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 pub const TOPIC: &str = "records";
 const PARTITIONS: i32 = 2;
 
@@ -45,13 +46,13 @@ struct Machine {
 
 /// All brokers, and their clients.
 pub struct Brokers {
-    machines: BTreeMap<i32, Machine>,
+    machines: BTreeMap<NodeId, Machine>,
     network: Network,
     pub ledger: Ledger,
     /// True while the producer is sending.
     pub is_producing: bool,
     /// The broker that lost records and has not caught up yet.
-    recovering: Option<i32>,
+    recovering: Option<NodeId>,
     /// True while a replaced broker is catching up. Other brokers may crash meanwhile, because they
     /// keep their records.
     is_replacing: bool,
@@ -63,7 +64,7 @@ impl Brokers {
         let settings: BTreeMap<String, String> =
             SETTINGS.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let settings = Arc::new(settings);
-        let machine = |id: i32| {
+        let machine = |id: NodeId| {
             let broker = SimulatedBroker {
                 id,
                 disk: MemoryDisk::new(dice.below(u64::MAX)),
@@ -140,7 +141,7 @@ impl Brokers {
             4 | 5 if may_lose => self.lose_records(id, now, dice),
             6 => self.machine(id).idle_until = now + dice.between(0, IDLE_MS),
             7 if may_replace => self.replace_disk(id, now, dice),
-            _ => self.network.fail(&[CONTROLLERS, 1, 2, 3], dice),
+            _ => self.network.fail(&[CONTROLLERS, NodeId(1), NodeId(2), NodeId(3)], dice),
         }
     }
 
@@ -162,7 +163,7 @@ impl Brokers {
         }
     }
 
-    fn machine(&mut self, id: i32) -> &mut Machine {
+    fn machine(&mut self, id: NodeId) -> &mut Machine {
         self.machines.get_mut(&id).expect("a known broker")
     }
 
@@ -224,7 +225,7 @@ impl Brokers {
 
     /// Returns true when all brokers are running and every partition has a leader other than `id`.
     /// Those leaders have every acknowledged record.
-    fn others_lead(&self, hosts: &Hosts, id: i32) -> bool {
+    fn others_lead(&self, hosts: &Hosts, id: NodeId) -> bool {
         let Some(image) = newest(hosts) else { return false };
         let partitions = partitions(&image);
         let is_led = |partition: &PartitionImage| partition.has_leader() && partition.leader != id;
@@ -233,7 +234,7 @@ impl Brokers {
 
     /// Returns true when all brokers are running and their current incarnations are registered.
     fn are_registered(&self, image: &MetadataImage) -> bool {
-        let is_registered = |id: &i32| {
+        let is_registered = |id: &NodeId| {
             let process = self.machines[id].process.as_ref();
             let epoch = process.and_then(|process| process.epoch);
             epoch.is_some() && image.broker(*id).map(|broker| broker.epoch) == epoch
@@ -241,7 +242,7 @@ impl Brokers {
         BROKERS.iter().all(is_registered)
     }
 
-    fn run(&mut self, id: i32, hosts: &mut Hosts, dice: &Dice) {
+    fn run(&mut self, id: NodeId, hosts: &mut Hosts, dice: &Dice) {
         let now = hosts.now();
         let machine = self.machines.get_mut(&id).expect("a known broker");
         if now < machine.idle_until {
@@ -283,7 +284,7 @@ impl Brokers {
             }
         }
         if process.has_left {
-            let epoch = process.epoch.unwrap_or(-1);
+            let epoch = process.epoch.unwrap_or(BrokerEpoch::NONE);
             process.partitions.shutdown(epoch, hosts.clock().now_ms());
             return self.end(id, now, dice);
         }
@@ -319,7 +320,7 @@ impl Brokers {
     }
 
     /// Kills a process. The page cache survives.
-    fn end(&mut self, id: i32, now: i64, dice: &Dice) {
+    fn end(&mut self, id: NodeId, now: i64, dice: &Dice) {
         let machine = self.machine(id);
         machine.broker.disk.kill();
         machine.process = None;
@@ -334,7 +335,7 @@ impl Brokers {
     }
 
     /// Kills a broker, unregisters it, and restarts it with an empty disk.
-    fn replace_disk(&mut self, id: i32, now: i64, dice: &Dice) {
+    fn replace_disk(&mut self, id: NodeId, now: i64, dice: &Dice) {
         self.let_disks_work();
         self.end(id, now, dice);
         let machine = self.machine(id);
@@ -345,7 +346,7 @@ impl Brokers {
     }
 
     /// Simulates a power failure or the loss of all files on a machine.
-    fn lose_records(&mut self, id: i32, now: i64, dice: &Dice) {
+    fn lose_records(&mut self, id: NodeId, now: i64, dice: &Dice) {
         self.let_disks_work();
         self.end(id, now, dice);
         let machine = self.machine(id);
@@ -360,7 +361,7 @@ impl Brokers {
 
 /// Returns the metadata that a broker follows, from the node with the same ID or else the first
 /// node.
-fn metadata_of(broker: i32, hosts: &Hosts) -> Option<Arc<MetadataImage>> {
+fn metadata_of(broker: NodeId, hosts: &Hosts) -> Option<Arc<MetadataImage>> {
     let ids = hosts.ids();
     hosts.image(if ids.contains(&broker) { broker } else { ids[0] })
 }
@@ -371,12 +372,12 @@ fn newest(hosts: &Hosts) -> Option<Arc<MetadataImage>> {
 }
 
 /// Asks the controller to unregister a broker. Returns true once no node's metadata lists it.
-fn is_unregistered(id: i32, hosts: &mut Hosts, dice: &Dice) -> bool {
-    let is_known = |(_, image): (i32, Arc<MetadataImage>)| image.broker(id).is_some();
+fn is_unregistered(id: NodeId, hosts: &mut Hosts, dice: &Dice) -> bool {
+    let is_known = |(_, image): (NodeId, Arc<MetadataImage>)| image.broker(id).is_some();
     if newest(hosts).is_some() && !hosts.images().any(is_known) {
         return true;
     }
-    let request = UnregisterBrokerRequest { broker_id: id, ..UnregisterBrokerRequest::default() };
+    let request = UnregisterBrokerRequest { broker_id: id.0, ..UnregisterBrokerRequest::default() };
     for controller in hosts.active().collect::<Vec<_>>() {
         drop(hosts.ask(controller, (request.clone().into(), 0), dice));
     }
@@ -390,8 +391,8 @@ fn partitions(image: &MetadataImage) -> Vec<PartitionImage> {
 }
 
 /// Picks a node that believes it is the active controller.
-fn active_controller(hosts: &Hosts, dice: &Dice) -> Option<i32> {
-    let active: Vec<i32> = hosts.active().collect();
+fn active_controller(hosts: &Hosts, dice: &Dice) -> Option<NodeId> {
+    let active: Vec<NodeId> = hosts.active().collect();
     (!active.is_empty()).then(|| dice.pick(&active))
 }
 

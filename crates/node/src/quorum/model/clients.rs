@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ottla_controller::Response;
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_sim::Dice;
 use ottla_wire::messages::create_topics_request::CreatableTopic;
@@ -39,7 +40,7 @@ impl Clients {
     /// active.
     pub fn go_on(&mut self, hosts: &mut Hosts, dice: &Dice) {
         self.take_answers();
-        let active: Vec<i32> = hosts.active().collect();
+        let active: Vec<NodeId> = hosts.active().collect();
         for id in active {
             for broker in 0..BROKERS.len() {
                 let answer = hosts.ask(id, self.broker_request(broker), dice);
@@ -105,12 +106,12 @@ impl Clients {
     fn broker_request(&self, broker: usize) -> Asked {
         let broker_id = BROKERS[broker];
         match self.epochs[broker] {
-            Some(epoch) => heartbeat(broker_id, epoch, i64::MAX, false),
+            Some(epoch) => heartbeat(NodeId(broker_id), BrokerEpoch(epoch), i64::MAX, false),
             None => registration(Registrant {
-                broker_id,
+                broker_id: NodeId(broker_id),
                 incarnation_id: Uuid::from_halves(7, broker_id.unsigned_abs().into()),
                 directory_id: Uuid::from_halves(1000, broker_id.unsigned_abs().into()),
-                previous_epoch: -1,
+                previous_epoch: BrokerEpoch::NONE,
             }),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_wire::records::crc32c;
 
@@ -10,12 +11,12 @@ pub struct History {
     /// Digests of the metadata by the offset of their last record.
     digests: BTreeMap<i64, u32>,
     /// The last offset of each node.
-    noted: BTreeMap<i32, i64>,
+    noted: BTreeMap<NodeId, i64>,
 }
 
 impl History {
     /// Records a node's metadata and compares it with the other nodes' metadata.
-    pub fn note(&mut self, node: i32, image: &MetadataImage) {
+    pub fn note(&mut self, node: NodeId, image: &MetadataImage) {
         let offset = image.provenance.offset;
         if self.noted.insert(node, offset) == Some(offset) {
             return;

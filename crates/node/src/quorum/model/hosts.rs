@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use ottla_controller::{Response, Settings};
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::properties::parse;
@@ -40,7 +41,7 @@ const BEGIN_MS: i64 = 1_700_000_000_000;
 
 /// Requests that a replica has sent and the network has not picked up yet.
 #[derive(Default)]
-struct Outbox(Mutex<Vec<(i32, RequestBody, ResponseCallback)>>);
+struct Outbox(Mutex<Vec<(NodeId, RequestBody, ResponseCallback)>>);
 
 impl Messenger for Outbox {
     fn send(&self, to: &Address, request: RequestBody, answered: ResponseCallback) {
@@ -61,18 +62,18 @@ struct Process {
     surroundings: QuorumChannels,
     outbox: Arc<Outbox>,
     /// Received requests that still await a response.
-    received: Vec<(i32, oneshot::Receiver<ResponseBody>, ResponseCallback)>,
+    received: Vec<(NodeId, oneshot::Receiver<ResponseBody>, ResponseCallback)>,
     /// ID of the current timer. Each iteration sets a new timer and invalidates the previous timer.
     timer: u64,
 }
 
 enum SimEvent {
-    Wake(i32),
+    Wake(NodeId),
     /// A node's timer fires.
-    Timer(i32, u64),
+    Timer(NodeId, u64),
     Request {
-        from: i32,
-        to: i32,
+        from: NodeId,
+        to: NodeId,
         request: RequestBody,
         answered: ResponseCallback,
     },
@@ -80,17 +81,17 @@ enum SimEvent {
         answered: ResponseCallback,
         outcome: Result<ResponseBody, SendFailure>,
     },
-    Start(i32),
+    Start(NodeId),
 }
 
 /// All simulated hosts.
 pub struct Hosts {
-    hosts: BTreeMap<i32, Host>,
+    hosts: BTreeMap<NodeId, Host>,
     clock: Arc<ManualClock>,
     scheduled_events: BTreeMap<(i64, u64), SimEvent>,
     count: u64,
     /// Pairs of sender and receiver whose messages are lost.
-    cut: BTreeSet<(i32, i32)>,
+    cut: BTreeSet<(NodeId, NodeId)>,
     delay_max_ms: u64,
     history: History,
 }
@@ -99,10 +100,10 @@ impl Hosts {
     /// Formats the voters and schedules them to start at staggered times.
     pub fn new(dice: &Dice, count: i32) -> Self {
         let clock = Arc::new(ManualClock::new(BEGIN_MS));
-        let ids: Vec<i32> = (1..=count).collect();
+        let ids: Vec<NodeId> = (1..=count).map(NodeId).collect();
         let voters: Vec<Voter> = ids.iter().map(|id| voter(*id)).collect();
         let snapshot = bootstrap::voters(1, &voters, LISTENER, BEGIN_MS).expect("short names");
-        let host = |id: &i32| {
+        let host = |id: &NodeId| {
             let disk = MemoryDisk::new(dice.below(u64::MAX));
             let log = Path::new("/data").join(METADATA_LOG);
             disk.create_dir_all(&log).expect("a directory");
@@ -152,8 +153,8 @@ impl Hosts {
     }
 
     /// Returns the controllers that believe they are active.
-    pub fn active(&self) -> impl Iterator<Item = i32> + '_ {
-        let is_active = |id: i32, process: &Process| {
+    pub fn active(&self) -> impl Iterator<Item = NodeId> + '_ {
+        let is_active = |id: NodeId, process: &Process| {
             let state = process.surroundings.state.borrow();
             state.controller.as_ref().is_some_and(|controller| controller.id == id)
         };
@@ -165,7 +166,7 @@ impl Hosts {
     /// Sends a request to a controller.
     pub fn ask(
         &mut self,
-        id: i32,
+        id: NodeId,
         asked: Asked,
         dice: &Dice,
     ) -> oneshot::Receiver<Result<Response, ErrorCode>> {
@@ -180,7 +181,7 @@ impl Hosts {
 
     /// Injects a random fault.
     pub fn fail(&mut self, dice: &Dice) {
-        let ids: Vec<i32> = self.hosts.keys().copied().collect();
+        let ids: Vec<NodeId> = self.hosts.keys().copied().collect();
         let id = dice.pick(&ids);
         let other = dice.pick(&ids);
         match dice.below(8) {
@@ -221,13 +222,13 @@ impl Hosts {
     }
 
     /// Returns a node's committed metadata, unless the node is down.
-    pub fn image(&self, id: i32) -> Option<Arc<MetadataImage>> {
+    pub fn image(&self, id: NodeId) -> Option<Arc<MetadataImage>> {
         let process = self.hosts.get(&id)?.process.as_ref()?;
         Some(process.surroundings.image.load_full())
     }
 
     /// Returns the IDs of all nodes, running or not.
-    pub fn ids(&self) -> Vec<i32> {
+    pub fn ids(&self) -> Vec<NodeId> {
         self.hosts.keys().copied().collect()
     }
 
@@ -239,14 +240,14 @@ impl Hosts {
     }
 
     /// Returns the committed metadata of each running node.
-    pub fn images(&self) -> impl Iterator<Item = (i32, Arc<MetadataImage>)> + '_ {
+    pub fn images(&self) -> impl Iterator<Item = (NodeId, Arc<MetadataImage>)> + '_ {
         let image = |process: &Process| process.surroundings.image.load_full();
         self.hosts.iter().filter_map(move |(id, host)| Some((*id, image(host.process.as_ref()?))))
     }
 
     /// Returns the latest epoch.
-    pub fn epoch(&self) -> i32 {
-        self.images().map(|(_, image)| image.provenance.epoch).max().unwrap_or(0)
+    pub fn epoch(&self) -> LeaderEpoch {
+        self.images().map(|(_, image)| image.provenance.epoch).max().unwrap_or(LeaderEpoch(0))
     }
 
     pub fn describe(&self) -> String {
@@ -300,7 +301,7 @@ impl Hosts {
         }
     }
 
-    fn start(&mut self, id: i32, dice: &Dice) {
+    fn start(&mut self, id: NodeId, dice: &Dice) {
         let host = self.hosts.get_mut(&id).expect("a known host");
         if host.process.is_some() {
             return;
@@ -332,7 +333,7 @@ impl Hosts {
         }
     }
 
-    fn turn(&mut self, id: i32, dice: &Dice) {
+    fn turn(&mut self, id: NodeId, dice: &Dice) {
         let Some(process) = self.hosts.get_mut(&id).and_then(|host| host.process.as_mut()) else {
             return;
         };
@@ -346,13 +347,13 @@ impl Hosts {
         }
     }
 
-    fn failed(&mut self, id: i32, error: &dyn std::fmt::Display, dice: &Dice) {
+    fn failed(&mut self, id: NodeId, error: &dyn std::fmt::Display, dice: &Dice) {
         assert!(self.hosts[&id].disk.is_stopped(), "node {id} failed: {error}");
         self.crash(id, true, dice);
     }
 
     /// Sends the replica's outgoing messages and schedules its next wakeup.
-    fn after_turn(&mut self, id: i32, dice: &Dice) {
+    fn after_turn(&mut self, id: NodeId, dice: &Dice) {
         let process = self.hosts.get_mut(&id).and_then(|host| host.process.as_mut());
         let Some(process) = process else { return };
         self.history.note(id, &process.surroundings.image.load());
@@ -391,7 +392,7 @@ impl Hosts {
     }
 
     /// Drops a message, so that the request times out at its sender.
-    fn lose(&mut self, sender: i32, answered: ResponseCallback) {
+    fn lose(&mut self, sender: NodeId, answered: ResponseCallback) {
         let outcome = Err(SendFailure::Disconnected);
         let request_timeout_ms = Timeouts::default().request_ms;
         self.schedule(request_timeout_ms, SimEvent::Answer { answered, outcome });
@@ -399,7 +400,7 @@ impl Hosts {
     }
 
     /// Kills a process or cuts its host's power, and schedules a restart.
-    fn crash(&mut self, id: i32, loses_power: bool, dice: &Dice) {
+    fn crash(&mut self, id: NodeId, loses_power: bool, dice: &Dice) {
         let host = self.hosts.get_mut(&id).expect("a known host");
         let process = host.process.take();
         if loses_power {
@@ -422,15 +423,15 @@ impl Hosts {
     }
 }
 
-fn voter(id: i32) -> Voter {
+fn voter(id: NodeId) -> Voter {
     Voter { id, directory: directory(id), host: format!("n{id}"), port: PORT }
 }
 
-fn directory(id: i32) -> Uuid {
-    Uuid::from_halves(5, id.unsigned_abs().into())
+fn directory(id: NodeId) -> Uuid {
+    Uuid::from_halves(5, id.0.unsigned_abs().into())
 }
 
-fn parts(id: i32, disk: &MemoryDisk, clock: &Arc<ManualClock>, dice: &Dice) -> ReplicaParts {
+fn parts(id: NodeId, disk: &MemoryDisk, clock: &Arc<ManualClock>, dice: &Dice) -> ReplicaParts {
     let lines = "metadata.log.max.snapshot.interval.ms=0\nlog.dirs=/data\n\
                  metadata.log.max.record.bytes.between.snapshots=4000\nbroker.session.timeout.ms=1500\n";
     let (config, _) = ServerConfig::new(parse(lines)).expect("valid");

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_log::{Appended, Isolation};
 use ottla_replicas::Partition;
 use ottla_replicas::fixture::replication::{SimulatedRecord, records};
@@ -25,7 +26,7 @@ struct Sent {
 
 /// An acknowledged record, and the leader epoch at that time.
 struct Acknowledged {
-    epoch: i32,
+    epoch: LeaderEpoch,
     value: Bytes,
 }
 
@@ -38,7 +39,7 @@ pub struct Ledger {
     /// By partition and offset.
     acknowledged: BTreeMap<(i32, i64), Acknowledged>,
     /// The process that appended in each leader epoch of a partition.
-    writers: BTreeMap<(i32, i32), ProcessId>,
+    writers: BTreeMap<(i32, LeaderEpoch), ProcessId>,
     /// Records below a high watermark, by partition and offset.
     committed: BTreeMap<(i32, i64), SimulatedRecord>,
     high_watermarks: BTreeMap<(i32, ProcessId), i64>,
@@ -125,7 +126,7 @@ impl Ledger {
     }
 
     /// Asserts that a leader's log has every record acknowledged in its epoch or earlier.
-    fn check_leader(&self, process: ProcessId, at: (i32, i32), log: &[SimulatedRecord]) {
+    fn check_leader(&self, process: ProcessId, at: (i32, LeaderEpoch), log: &[SimulatedRecord]) {
         let (index, epoch) = at;
         let values: BTreeMap<i64, &Bytes> =
             log.iter().map(|record| (record.offset, &record.value)).collect();

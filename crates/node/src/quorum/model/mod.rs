@@ -35,6 +35,7 @@ mod ledger;
 mod network;
 mod producer;
 
+use ottla_ids::LeaderEpoch;
 use ottla_sim::{Dice, Seed, seeds};
 
 use self::brokers::Brokers;
@@ -69,14 +70,14 @@ fn controllers_agree_and_keep_their_word_under_faults() {
         let _printed = Seed(seed);
         let (created, epochs) = run(seed);
         topics += created;
-        terms += epochs;
+        terms += epochs.0;
     }
     println!("{topics} topics were created in {terms} epochs");
     assert!(topics > 0 && terms > 0);
 }
 
 /// Runs a seed. Returns the number of topics that were created, and the last epoch.
-fn run(seed: u64) -> (usize, i32) {
+fn run(seed: u64) -> (usize, LeaderEpoch) {
     let dice = Dice::new(seed);
     let mut hosts = Hosts::new(&dice, dice.pick(&[1, 3, 3, 3, 5]));
     let mut clients = Clients::default();

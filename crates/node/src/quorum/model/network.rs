@@ -3,14 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_replicas::fixture::replication::{FollowerFetch, LeaderResponse};
 use ottla_sim::Dice;
 
 /// The network address that stands for all controllers.
-pub const CONTROLLERS: i32 = 0;
+pub const CONTROLLERS: NodeId = NodeId(0);
 
 /// Identifies a broker process by broker ID and start count.
-pub type ProcessId = (i32, u64);
+pub type ProcessId = (NodeId, u64);
 
 /// A fetch for one partition, and the follower that awaits the response.
 #[derive(Clone, Debug)]
@@ -18,19 +19,19 @@ pub struct Exchange {
     pub number: u64,
     pub follower: ProcessId,
     /// The follower's broker epoch.
-    pub epoch: i64,
+    pub epoch: BrokerEpoch,
     pub partition: i32,
     pub fetch: FollowerFetch,
 }
 
 #[derive(Clone, Debug)]
 pub enum Message {
-    Fetch { leader: i32, exchange: Exchange },
+    Fetch { leader: NodeId, exchange: Exchange },
     Answer { exchange: Exchange, answer: LeaderResponse },
 }
 
 impl Message {
-    pub fn receiver(&self) -> i32 {
+    pub fn receiver(&self) -> NodeId {
         match self {
             Self::Fetch { leader, .. } => *leader,
             Self::Answer { exchange, .. } => exchange.follower.0,
@@ -44,12 +45,12 @@ pub struct Network {
     messages: BTreeMap<(i64, u64), Message>,
     count: u64,
     /// Pairs of sender and receiver whose messages are lost.
-    cut: BTreeSet<(i32, i32)>,
+    cut: BTreeSet<(NodeId, NodeId)>,
     delay_max_ms: u64,
 }
 
 impl Network {
-    pub fn send(&mut self, from: i32, message: Message, now: i64, dice: &Dice) {
+    pub fn send(&mut self, from: NodeId, message: Message, now: i64, dice: &Dice) {
         if self.is_cut(from, message.receiver()) {
             return;
         }
@@ -70,12 +71,12 @@ impl Network {
         first.map(|entry| entry.remove())
     }
 
-    pub fn is_cut(&self, from: i32, to: i32) -> bool {
+    pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.cut.contains(&(from, to))
     }
 
     /// Injects a random network fault among the given nodes.
-    pub fn fail(&mut self, places: &[i32], dice: &Dice) {
+    pub fn fail(&mut self, places: &[NodeId], dice: &Dice) {
         let one = dice.pick(places);
         let other = dice.pick(places);
         match dice.below(4) {

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use ottla_ids::LeaderEpoch;
 use ottla_log::Appended;
 use ottla_replicas::Partition;
 use ottla_replicas::fixture::replication::SimulatedRecord;
@@ -24,7 +25,7 @@ pub struct IdempotentProducer {
     /// Acknowledgment status of each record, starting at `first`.
     acknowledged: VecDeque<bool>,
     /// Newest leader epoch that an acknowledgement came from.
-    epoch: i32,
+    epoch: LeaderEpoch,
 }
 
 impl IdempotentProducer {
@@ -74,7 +75,7 @@ impl IdempotentProducer {
     }
 
     /// Records an acknowledgment from the leader of `epoch`.
-    pub fn acknowledged(&mut self, sequence: i32, epoch: i32) {
+    pub fn acknowledged(&mut self, sequence: i32, epoch: LeaderEpoch) {
         self.epoch = self.epoch.max(epoch);
         // The acknowledgment may be for an earlier attempt.
         if let Ok(index) = usize::try_from(sequence - self.first)

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_diskless::{ClusterView, LogStore, SWEEP_GRACE, Swept};
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::config::{Layers, Values, tiering};
 use ottla_metadata::{ConfigResource, MetadataImage};
 use ottla_supervision::{JobKind, JobMonitor};
+use ottla_time::ExponentialBackoff;
 use ottla_wire::Uuid;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -33,7 +35,7 @@ const SWEEP: JobKind = JobKind {
 };
 
 pub(super) struct Sweeper {
-    pub node_id: i32,
+    pub node_id: NodeId,
     /// This node's static configuration, used in place of the brokers' static configurations.
     pub file: Values,
     pub store: Arc<LogStore>,
@@ -70,9 +72,9 @@ impl Sweeper {
 
     async fn keep_sweeping(&self, jobs: &JobMonitor) {
         let job = jobs.job(&SWEEP);
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = ExponentialBackoff::new(FIRST_PAUSE, PAUSE);
         loop {
-            sleep(pause).await;
+            sleep(backoff.next_delay()).await;
             let begun = Instant::now();
             let cluster = Cluster { file: &self.file, image: self.quorum.image() };
             let swept = self.store.sweep(&cluster, SWEEP_GRACE).await;
@@ -86,11 +88,10 @@ impl Sweeper {
                     let rest = (begun.elapsed() * REST_FACTOR).min(PAUSE);
                     sleep(rest).await;
                     let _ = timeout(PAUSE - rest, self.topic_deleted.notified()).await;
-                    pause = FIRST_PAUSE;
+                    backoff.reset();
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot delete unused snapshots and journals, will retry");
-                    pause = (pause * 2).min(PAUSE);
                 }
             }
         }
@@ -114,7 +115,7 @@ impl ClusterView for Cluster<'_> {
         Some(layers.any(|layers| tiering::gets_snapshots(name, own, layers)))
     }
 
-    fn broker_epoch(&self, node_id: i32) -> Option<i64> {
+    fn broker_epoch(&self, node_id: NodeId) -> Option<BrokerEpoch> {
         self.image.broker(node_id).map(|broker| broker.epoch)
     }
 }

@@ -22,11 +22,12 @@ use std::time::Duration;
 
 use ottla_controller::{TAKE_OVER_VERSION, is_whole_in_store, may_take_over};
 use ottla_diskless::{LogStore, PartitionId};
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::{LeaderRecovery, MetadataImage, PartitionImage};
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
 use ottla_wire::messages::{AlterPartitionRequest, ResponseBody};
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -53,17 +54,14 @@ const FAILOVER: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// A partition by topic id and index.
-type Key = (Uuid, i32);
-
 pub(super) struct TakeOvers {
-    node_id: i32,
+    node_id: NodeId,
     store: Arc<LogStore>,
     quorum: Arc<QuorumHandle>,
-    waiting: BTreeMap<Key, Waiting>,
+    waiting: BTreeMap<TopicIdPartition, Waiting>,
     /// Leader epochs created by this task's failovers, kept while the new leaders recover. Such an
     /// epoch is treated as claimed.
-    given: BTreeMap<Key, i32>,
+    given: BTreeMap<TopicIdPartition, LeaderEpoch>,
     /// True from the warning that no broker is available until a broker returns.
     lacks_brokers: bool,
     job: Job,
@@ -91,7 +89,7 @@ enum Obstacle {
 
 impl TakeOvers {
     pub(super) fn new(
-        node_id: i32,
+        node_id: NodeId,
         store: Arc<LogStore>,
         quorum: Arc<QuorumHandle>,
         jobs: &JobMonitor,
@@ -158,7 +156,7 @@ impl TakeOvers {
     /// Updates the set of leaderless partitions from the image.
     fn follow(&mut self, image: &MetadataImage, earliest: Instant) {
         self.given.retain(|key, epoch| {
-            image.partition(key.0, key.1).is_some_and(|partition| {
+            image.partition(key.topic_id, key.partition).is_some_and(|partition| {
                 partition.leader_epoch < *epoch
                     || partition.leader_recovery == LeaderRecovery::Recovering
             })
@@ -168,7 +166,8 @@ impl TakeOvers {
         for topic in image.diskless_topics() {
             for (index, partition) in topic.partitions.iter().filter(|(_, each)| !each.has_leader())
             {
-                let known = before.remove(&(topic.id, *index));
+                let key = TopicIdPartition::new(topic.id, *index);
+                let known = before.remove(&key);
                 let known =
                     known.filter(|known| known.partition.leader_epoch == partition.leader_epoch);
                 let waiting = known.unwrap_or_else(|| Waiting {
@@ -182,7 +181,7 @@ impl TakeOvers {
                     logged_obstacle: None,
                     failure: None,
                 });
-                self.waiting.insert((topic.id, *index), waiting);
+                self.waiting.insert(key, waiting);
             }
         }
     }
@@ -240,10 +239,14 @@ impl TakeOvers {
 
     /// Asks the controller to fail over the partitions, provided that their leader epochs are
     /// unchanged. A partition that has changed is reevaluated with the next image.
-    async fn ask(&mut self, partitions: &[(Key, i32)]) {
-        let topics = partitions.iter().map(|&((topic_id, partition_index), leader_epoch)| {
-            let partition = PartitionData { partition_index, leader_epoch, ..Default::default() };
-            TopicData { topic_id, partitions: vec![partition], ..Default::default() }
+    async fn ask(&mut self, partitions: &[(TopicIdPartition, LeaderEpoch)]) {
+        let topics = partitions.iter().map(|&(key, leader_epoch)| {
+            let partition = PartitionData {
+                partition_index: key.partition,
+                leader_epoch: leader_epoch.0,
+                ..Default::default()
+            };
+            TopicData { topic_id: key.topic_id, partitions: vec![partition], ..Default::default() }
         });
         let request = AlterPartitionRequest { topics: topics.collect(), ..Default::default() };
         let answer = self.quorum.decide(request.into(), TAKE_OVER_VERSION).await;
@@ -255,7 +258,7 @@ impl TakeOvers {
                 let partition = &waiting.id;
                 let broker = answer.leader_id;
                 tracing::info!(%partition, broker, "diskless partition without a leader is taken over");
-                self.given.insert(*key, answer.leader_epoch);
+                self.given.insert(*key, LeaderEpoch(answer.leader_epoch));
             } else if answer.error_code == ErrorCode::EligibleLeadersNotAvailable.code() {
                 waiting.hold(Obstacle::NoBroker, "");
             }

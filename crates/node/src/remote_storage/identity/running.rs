@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::SYSTEM_ENABLE;
 use ottla_object_store::ObjectStore;
@@ -52,7 +53,7 @@ pub(crate) struct IdentityCheck {
 
 struct Task {
     guard: Arc<Guard>,
-    node_id: i32,
+    node_id: NodeId,
     random: Arc<dyn Random>,
     ownership: watch::Sender<Ownership>,
     /// `None` on a node that uses the bucket only for Iceberg tables.

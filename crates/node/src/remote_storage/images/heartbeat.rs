@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_object_store::{ObjectStore, StoreError};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -31,13 +32,13 @@ const STALE_MS: i64 = 15 * 60 * 1000;
 /// Writes a heartbeat, and returns the time until the next is due.
 pub(super) async fn write(
     store: &dyn ObjectStore,
-    node_id: i32,
+    node_id: NodeId,
     now_ms: i64,
     snapshot_interval: Duration,
 ) -> Result<Duration, StoreError> {
     let interval = snapshot_interval.clamp(INTERVAL_MIN, INTERVAL_MAX);
     let object =
-        json!({ "node_id": node_id, "time_ms": now_ms, "interval_s": interval.as_secs_f64() });
+        json!({ "node_id": node_id.0, "time_ms": now_ms, "interval_s": interval.as_secs_f64() });
     with_request_timeout(store, HEARTBEAT, store.put(HEARTBEAT, format!("{object}\n").into()))
         .await?;
     Ok(interval)

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, is_diskless};
 use ottla_metadata::config::{BrokerValues, Values};
@@ -26,7 +27,7 @@ const PUBLISH_INTERVAL: Duration = Duration::from_millis(2);
 
 pub(crate) struct NewPartitions {
     quorum: Arc<QuorumHandle>,
-    node_id: i32,
+    node_id: NodeId,
     file: Arc<Values>,
     /// The writer, and an image that is no newer than the latest image in the bucket.
     stored: Mutex<(Writer, Arc<MetadataImage>)>,

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::tiering::SNAPSHOT_INTERVAL;
 use ottla_metadata::config::{BrokerValues, Values};
 use ottla_object_store::ObjectStore;
@@ -45,7 +46,7 @@ struct Task {
     guard: Arc<Guard>,
     quorum: Arc<QuorumHandle>,
     clock: Arc<dyn Clock>,
-    node_id: i32,
+    node_id: NodeId,
     is_by_itself: bool,
     file: Arc<Values>,
     images_job: Job,

@@ -121,13 +121,14 @@ fn has_same_content(one: &Arc<MetadataImage>, other: &Arc<MetadataImage>) -> boo
 
 #[cfg(test)]
 mod tests {
+    use ottla_ids::LeaderEpoch;
     use ottla_metadata::Provenance;
     use ottla_object_store::MemoryStore;
 
     use super::*;
 
     fn image(offset: i64, next_producer_id: i64) -> Arc<MetadataImage> {
-        let provenance = Provenance { offset, epoch: 1, timestamp_ms: 7 };
+        let provenance = Provenance { offset, epoch: LeaderEpoch(1), timestamp_ms: 7 };
         Arc::new(MetadataImage { provenance, next_producer_id, ..MetadataImage::empty() })
     }
 

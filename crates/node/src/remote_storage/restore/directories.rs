@@ -7,6 +7,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_log::{Descriptors, Log, LogDirectory, OffsetsByPartition};
 use ottla_metadata::config::ServerConfig;
 use ottla_wire::Uuid;
@@ -124,8 +125,8 @@ impl Directories {
     pub(super) fn finish(
         self,
         cluster_id: &str,
-        node_id: i32,
-        broker_epoch: i64,
+        node_id: NodeId,
+        broker_epoch: BrokerEpoch,
     ) -> Result<(), StartError> {
         for (index, Directory { open, id, ends, starts }) in self.all.iter().enumerate() {
             let properties = MetaProperties {

@@ -6,12 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_diskless::{LogStore, Stored};
-use ottla_log::{Log, LogDirectory, Tiering, TopicPartition};
+use ottla_ids::LeaderEpoch;
+use ottla_log::{Log, LogDirectory, Tiering};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::is_enabled;
 use ottla_object_store::{ObjectStore, StoreError};
 use ottla_replicas::SettingsSource;
 use ottla_tiered::{FoundSegment, FoundSegments, PartitionId, RemoteSegment};
+use ottla_wire::TopicPartition;
 
 use super::gaps::gaps;
 use super::listing::SnapshotFolders;
@@ -90,7 +92,7 @@ impl Source<'_> {
         partition: &PartitionId,
         directory: &LogDirectory,
     ) -> Result<Log, Failure> {
-        let name = TopicPartition::new(&partition.topic, partition.partition);
+        let name = TopicPartition::new(partition.topic.as_str(), partition.partition);
         let config = self.settings.topic(self.lost, &partition.topic).log;
         let mut log = directory.create_log(&name, Some(partition.topic_id), config, self.now_ms)?;
         log.set_tiering(self.is_tiered(partition).then(Tiering::default))?;
@@ -238,7 +240,7 @@ impl Source<'_> {
 
 impl Downloaded {
     /// Returns the highest leader epoch found in object storage.
-    pub(super) fn leader_epoch(&self) -> Option<i32> {
+    pub(super) fn leader_epoch(&self) -> Option<LeaderEpoch> {
         let segments = self.segments.whole.iter().map(|found| last_epoch(&found.segment));
         let snapshot = self.snapshot.as_ref().map(|snapshot| snapshot.leader_epoch);
         segments.chain([snapshot, self.log.as_ref().and_then(Log::latest_epoch)]).max().flatten()
@@ -259,7 +261,7 @@ impl Downloaded {
     }
 }
 
-fn last_epoch(segment: &RemoteSegment) -> Option<i32> {
+fn last_epoch(segment: &RemoteSegment) -> Option<LeaderEpoch> {
     segment.leader_epochs.last().map(|last| last.leader_epoch)
 }
 

@@ -18,10 +18,12 @@ pub(super) fn gaps(remote: Range<i64>, segments: impl Iterator<Item = Range<i64>
     let mut covered = remote.start;
     for segment in segments.chain(std::iter::once(remote.end..remote.end)) {
         let gap = covered..segment.start.min(remote.end);
-        match gap.is_empty() {
-            true => {}
-            false if covered == remote.start => gaps.before = Some(gap),
-            false => gaps.within.push(gap),
+        if !gap.is_empty() {
+            if covered == remote.start {
+                gaps.before = Some(gap);
+            } else {
+                gaps.within.push(gap);
+            }
         }
         covered = covered.max(segment.end);
     }

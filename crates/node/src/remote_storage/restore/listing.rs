@@ -6,19 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_metadata::MetadataImage;
 use ottla_object_store::{ObjectStore, StoreError, list_all};
 use ottla_tiered::PartitionId;
-use ottla_wire::Uuid;
+use ottla_wire::{TopicIdPartition, Uuid};
 
 use crate::remote_storage::images::{SNAPSHOTS, SnapshotObject};
 
 /// Whether each snapshot directory has a manifest, by topic ID and partition.
-pub(super) struct SnapshotFolders(BTreeMap<(Uuid, i32), bool>);
+pub(super) struct SnapshotFolders(BTreeMap<TopicIdPartition, bool>);
 
 impl SnapshotFolders {
     pub(super) async fn list(store: &dyn ObjectStore) -> Result<Self, StoreError> {
         let mut folders = BTreeMap::new();
         for object in list_all(store, SNAPSHOTS).await? {
             if let Some(object) = SnapshotObject::parse(&object.key) {
-                let folder = folders.entry((object.topic_id, object.index));
+                let folder = folders.entry(TopicIdPartition::new(object.topic_id, object.index));
                 *folder.or_default() |= object.manifest.is_some();
             }
         }
@@ -29,7 +29,7 @@ impl SnapshotFolders {
     /// piece, so pieces without a manifest are an error, reported as the directory's key.
     pub(super) fn has_manifest(&self, partition: &PartitionId) -> Result<bool, String> {
         let PartitionId { topic_id, partition, .. } = *partition;
-        match self.0.get(&(topic_id, partition)) {
+        match self.0.get(&TopicIdPartition::new(topic_id, partition)) {
             Some(false) => Err(format!("{SNAPSHOTS}{topic_id}/{partition}/")),
             listed => Ok(listed.is_some()),
         }
@@ -38,8 +38,9 @@ impl SnapshotFolders {
     /// Returns the IDs of topics with partitions that are not in the image, because they were
     /// created after it or deleted shortly before it.
     pub(super) fn unknown_topics(&self, lost: &MetadataImage) -> Vec<String> {
-        let unknown = self.0.keys().filter(|(id, index)| lost.partition(*id, *index).is_none());
-        let ids: BTreeSet<Uuid> = unknown.map(|(id, _)| *id).collect();
+        let unknown =
+            self.0.keys().filter(|key| lost.partition(key.topic_id, key.partition).is_none());
+        let ids: BTreeSet<Uuid> = unknown.map(|key| key.topic_id).collect();
         ids.iter().map(Uuid::to_string).collect()
     }
 }

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use futures_util::{StreamExt as _, stream};
 use ottla_coordinator_runtime::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use ottla_log::TopicPartition;
+use ottla_ids::LeaderEpoch;
 use ottla_metadata::TopicImage;
 use ottla_tiered::{Event, METADATA_TOPIC, PartitionId};
-use ottla_wire::Uuid;
+use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};
 
 use super::directories::{Directories, Directory};
 use super::download::{Downloaded, Source};
@@ -30,7 +30,7 @@ pub(super) struct Logs<'a> {
     skips_damaged: bool,
     report: &'a mut RestoreReport,
     /// Directory and leader epoch, by topic id and partition.
-    replicas: HashMap<(Uuid, i32), (Uuid, i32)>,
+    replicas: HashMap<TopicIdPartition, (Uuid, LeaderEpoch)>,
     commits: Commits,
     offsets: GroupOffsets,
     /// The `__consumer_offsets` logs, kept open for appending offset resets.
@@ -67,7 +67,9 @@ impl<'a> Logs<'a> {
     ///
     /// # Errors
     /// Object storage or the disk fails, or an object is damaged.
-    pub(super) async fn restore(mut self) -> Result<HashMap<(Uuid, i32), (Uuid, i32)>, StartError> {
+    pub(super) async fn restore(
+        mut self,
+    ) -> Result<HashMap<TopicIdPartition, (Uuid, LeaderEpoch)>, StartError> {
         let source = self.source;
         let directories = self.directories;
         let mut topics: Vec<&TopicImage> =
@@ -103,7 +105,7 @@ impl<'a> Logs<'a> {
                 continue;
             }
             // A partition that never had a record has no snapshot either.
-            let names = indexes.into_iter().map(|index| TopicPartition::new(&topic, index));
+            let names = indexes.into_iter().map(|index| TopicPartition::new(topic.as_str(), index));
             let read = names.filter(|name| self.offsets.highest(name).is_some_and(|at| at > 0));
             self.report.empty_topics.extend(read.map(|name| name.to_string()));
         }
@@ -166,12 +168,14 @@ impl<'a> Logs<'a> {
         &mut self,
         partition: &PartitionId,
         directory: &Directory,
-        stored: Option<i32>,
-    ) -> i32 {
+        stored: Option<LeaderEpoch>,
+    ) -> LeaderEpoch {
         let PartitionId { topic_id, partition, .. } = *partition;
         let known = self.source.lost.partition(topic_id, partition).map(|lost| lost.leader_epoch);
-        let leader_epoch = known.max(stored).unwrap_or(0).saturating_add(EPOCH_GAP);
-        self.replicas.insert((topic_id, partition), (directory.id, leader_epoch));
+        let highest = known.max(stored).unwrap_or(LeaderEpoch(0));
+        let leader_epoch = LeaderEpoch(highest.0.saturating_add(EPOCH_GAP));
+        self.replicas
+            .insert(TopicIdPartition::new(topic_id, partition), (directory.id, leader_epoch));
         leader_epoch
     }
 

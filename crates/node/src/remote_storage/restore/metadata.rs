@@ -6,16 +6,17 @@
 
 use std::collections::HashMap;
 
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::STORE_ID;
 use ottla_metadata::{
     ApplyError, MetadataImage, NO_LEADER, Provenance, Replayer, ResourceType, directory,
 };
 use ottla_tiered::METADATA_TOPIC;
-use ottla_wire::Uuid;
 use ottla_wire::messages::{
     ConfigRecord, MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord,
 };
+use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::directories::Directory;
 use super::records::Failure;
@@ -34,10 +35,10 @@ const PRODUCER_ID_BLOCK: i64 = 1_000;
 
 /// The restored node and the directories of its replicas.
 pub(super) struct SingleNode {
-    pub node_id: i32,
+    pub node_id: NodeId,
     pub directories: Vec<Uuid>,
     /// Directory and leader epoch, by topic id and partition.
-    pub replicas: HashMap<(Uuid, i32), (Uuid, i32)>,
+    pub replicas: HashMap<TopicIdPartition, (Uuid, LeaderEpoch)>,
     /// The bucket's actual identity, which may be newer than the image.
     pub bucket: Recorded,
 }
@@ -55,7 +56,7 @@ impl SingleNode {
         let leap = RESTORE_GAP + (now_ms - lost.provenance.timestamp_ms).max(0);
         let offset = lost.provenance.offset + leap;
         let own = RegisterBrokerRecord {
-            broker_id: self.node_id,
+            broker_id: self.node_id.0,
             broker_epoch: offset,
             fenced: true,
             log_dirs: self.directories.clone(),
@@ -66,7 +67,7 @@ impl SingleNode {
         if self.bucket != Recorded::Nothing {
             records.push(MetadataRecord::Config(self.bucket.to_record()));
         }
-        let epoch = lost.provenance.epoch.saturating_add(1);
+        let epoch = LeaderEpoch(lost.provenance.epoch.0.saturating_add(1));
         let mut replayer = Replayer::default();
         replayer.snapshot(&records, Provenance { offset, epoch, timestamp_ms: now_ms })?;
         let next_producer_id = lost.next_producer_id.saturating_add(leap * PRODUCER_ID_BLOCK);
@@ -80,15 +81,16 @@ impl SingleNode {
             MetadataRecord::Config(config) if config.name == STORE_ID => None,
             MetadataRecord::Partition(lost) => {
                 let PartitionRecord { topic_id, partition_id, .. } = lost;
-                let (directory, leader_epoch) = *self.replicas.get(&(topic_id, partition_id))?;
+                let (directory, leader_epoch) =
+                    *self.replicas.get(&TopicIdPartition::new(topic_id, partition_id))?;
                 Some(MetadataRecord::Partition(PartitionRecord {
                     topic_id,
                     partition_id,
-                    replicas: vec![self.node_id],
-                    isr: vec![self.node_id],
+                    replicas: vec![self.node_id.0],
+                    isr: vec![self.node_id.0],
                     directories: vec![directory],
-                    leader: NO_LEADER,
-                    leader_epoch,
+                    leader: NO_LEADER.0,
+                    leader_epoch: leader_epoch.0,
                     partition_epoch: lost.partition_epoch.saturating_add(EPOCH_GAP),
                     ..Default::default()
                 }))
@@ -100,7 +102,7 @@ impl SingleNode {
 
 /// Returns false for other brokers' settings, and for cordons, which refer to directories on the
 /// lost machine.
-fn keeps_setting(config: &ConfigRecord, node_id: i32) -> bool {
+fn keeps_setting(config: &ConfigRecord, node_id: NodeId) -> bool {
     let is_of_one_broker =
         config.resource_type == ResourceType::Broker.code() && !config.resource_name.is_empty();
     !is_of_one_broker
@@ -108,7 +110,7 @@ fn keeps_setting(config: &ConfigRecord, node_id: i32) -> bool {
 }
 
 /// Lists the per-broker settings that the restored node does not inherit, as `KEY of broker ID`.
-pub(super) fn dropped_settings(lost: &MetadataImage, node_id: i32) -> Vec<String> {
+pub(super) fn dropped_settings(lost: &MetadataImage, node_id: NodeId) -> Vec<String> {
     let dropped = lost.records().filter_map(|record| match record {
         MetadataRecord::Config(config) if !keeps_setting(&config, node_id) => Some(config),
         _ => None,
@@ -150,7 +152,7 @@ pub(super) fn with_segments_topic(
 pub(super) fn write_log(
     directory: &Directory,
     config: &ServerConfig,
-    node_id: i32,
+    node_id: NodeId,
     image: &MetadataImage,
 ) -> Result<(), Failure> {
     let mut quorum = QuorumRecords::default();

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use ottla_group_coordinator::Record;
-use ottla_log::TopicPartition;
+use ottla_wire::TopicPartition;
 use ottla_wire::messages::{OffsetCommitKey, OffsetCommitValue};
 use ottla_wire::records::EndTransactionMarker;
 
@@ -84,7 +84,7 @@ impl GroupOffsets {
             let Some(value) = value.as_ref().filter(|value| value.offset > end) else { continue };
             let key = OffsetCommitKey {
                 group: group.clone(),
-                topic: partition.topic.clone(),
+                topic: partition.topic.to_string(),
                 partition: partition.partition,
             };
             let value = Some(OffsetCommitValue { offset: end, leader_epoch: -1, ..value.clone() });

@@ -1,6 +1,7 @@
 //! Reads and appends internal topic records in logs that no broker serves yet.
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_log::{AppendOrigin, Isolation, LeaderAppend, Log, ReadOptions, Verification};
 use ottla_wire::records::{BatchBuilder, BatchHeader, BatchOptions, Batches, Record};
 
@@ -17,7 +18,7 @@ pub(super) type Failure = Box<dyn std::error::Error + Send + Sync>;
 /// A log that is being restored, and the leader epoch for records that the restore appends.
 pub(super) struct RestoredLog {
     pub log: Log,
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     pub now_ms: i64,
 }
 

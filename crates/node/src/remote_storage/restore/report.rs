@@ -1,5 +1,7 @@
 //! The outcome of a restore.
 
+use ottla_ids::NodeId;
+
 /// Contents of a restored cluster, and what it lacks. Times are milliseconds since the Unix epoch.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -7,7 +9,7 @@ pub struct RestoreReport {
     pub cluster_id: String,
     /// The object storage URL.
     pub url: String,
-    pub node_id: i32,
+    pub node_id: NodeId,
     /// Time of the last change of the metadata.
     pub metadata_ms: i64,
     pub topics: usize,

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use ottla_diskless::{LogStore, Parts};
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, STORE_URL};
@@ -120,7 +121,7 @@ impl<'a> Restore<'a> {
             StartError::caused("cannot write the metadata log", error.as_ref())
                 .hint("check the free disk space, then run the command again")
         })?;
-        directories.finish(&cluster_id, node_id, image.provenance.offset)?;
+        directories.finish(&cluster_id, node_id, BrokerEpoch(image.provenance.offset))?;
         Ok(report)
     }
 
@@ -169,7 +170,7 @@ impl<'a> Restore<'a> {
     }
 }
 
-fn require_single_node(config: &ServerConfig, node_id: i32) -> Result<(), StartError> {
+fn require_single_node(config: &ServerConfig, node_id: NodeId) -> Result<(), StartError> {
     let membership = Membership::of(config, node_id, &Endpoints::from_config(config)?)?;
     if membership.is_by_itself && membership.is_broker {
         return Ok(());

@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_log::ActiveProducer;
 use ottla_transaction_coordinator::{EPOCH_PER_TRANSACTION, Record, State};
 use ottla_wire::messages::{TransactionLogKey, TransactionLogValue};
@@ -25,7 +26,7 @@ pub(super) struct Commits(HashMap<i64, Vec<Commit>>);
 
 /// A transaction that the coordinator decided to commit.
 struct Commit {
-    producer_epoch: i16,
+    producer_epoch: ProducerEpoch,
     /// True if the commit bumped the epoch of the transaction's records by one, which makes the
     /// epoch unique to this commit (KIP-890).
     is_bumped: bool,
@@ -65,7 +66,7 @@ impl Commits {
         let state = State::from_id(value.transaction_status);
         if matches!(state, Some(State::PrepareCommit | State::CompleteCommit)) {
             self.0.entry(value.producer_id).or_default().push(Commit {
-                producer_epoch: value.producer_epoch,
+                producer_epoch: ProducerEpoch(value.producer_epoch),
                 is_bumped: value.client_transaction_version >= EPOCH_PER_TRANSACTION,
                 started_ms: value.transaction_start_timestamp_ms,
                 updated_ms: value.transaction_last_update_timestamp_ms,
@@ -83,9 +84,9 @@ impl Commits {
         let producers = log.log.active_producers();
         for open in producers.iter().filter(|one| one.current_transaction_start_offset >= 0) {
             let is_commit = self.has_committed(open, as_of_ms);
-            let coordinator_epoch = open.coordinator_epoch.max(0);
-            let marker = EndTransactionMarker { is_commit, coordinator_epoch };
-            let batch = marker.batch(open.producer_id, open.producer_epoch, log.now_ms)?;
+            let coordinator_epoch = open.coordinator_epoch.max(LeaderEpoch(0));
+            let marker = EndTransactionMarker { is_commit, coordinator_epoch: coordinator_epoch.0 };
+            let batch = marker.batch(open.producer_id, open.producer_epoch.0, log.now_ms)?;
             log.append_batch(batch.freeze())?;
             report.committed_transactions += usize::from(is_commit);
             report.aborted_transactions += usize::from(!is_commit);
@@ -99,7 +100,8 @@ impl Commits {
         let mut commits = self.0.get(&open.producer_id).into_iter().flatten();
         commits.any(|commit| {
             if commit.is_bumped {
-                open.producer_epoch.checked_add(1) == Some(commit.producer_epoch)
+                open.producer_epoch.0.checked_add(1).map(ProducerEpoch)
+                    == Some(commit.producer_epoch)
             } else {
                 // Transactions of older clients share their epoch, and only the time tells them apart.
                 commit.producer_epoch == open.producer_epoch
@@ -117,10 +119,10 @@ mod tests {
     fn only_the_commit_of_the_open_transaction_counts() {
         let open = ActiveProducer {
             producer_id: 7,
-            producer_epoch: 4,
+            producer_epoch: ProducerEpoch(4),
             last_sequence: 0,
             last_timestamp: 50,
-            coordinator_epoch: -1,
+            coordinator_epoch: LeaderEpoch::NONE,
             current_transaction_start_offset: 0,
         };
         for (what, state, (version, epoch), (started, updated), expected) in [

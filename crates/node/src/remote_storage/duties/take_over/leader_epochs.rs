@@ -12,9 +12,11 @@ use std::time::Duration;
 
 use ottla_controller::RAISE_EPOCHS_VERSION;
 use ottla_diskless::{LEADER_EPOCH_GAP, LogStore, StoredLeader};
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_object_store::ObjectStore;
 use ottla_supervision::{Job, JobKind, JobMonitor};
+use ottla_time::ExponentialBackoff;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
 use ottla_wire::messages::{AlterPartitionRequest, ResponseBody};
@@ -52,7 +54,7 @@ enum RaiseError {
 
 /// The task that compares the leader epochs.
 pub(crate) struct LeaderEpochs {
-    pub node_id: i32,
+    pub node_id: NodeId,
     pub cluster_id: String,
     pub objects: Arc<dyn ObjectStore>,
     pub store: Arc<LogStore>,
@@ -88,9 +90,9 @@ impl LeaderEpochs {
     /// Returns once no partition's leader epoch is below that in object storage.
     async fn reconcile(&self) {
         let job = self.jobs.job(&LEADER_EPOCHS);
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = ExponentialBackoff::new(FIRST_PAUSE, PAUSE_MAX);
         let stored = loop {
-            sleep(pause).await;
+            sleep(backoff.next_delay()).await;
             let image = self.quorum.image();
             if image.topics.is_empty() {
                 return;
@@ -99,7 +101,6 @@ impl LeaderEpochs {
                 Ok(stored) => break stored,
                 Err(error) => job.failed("", error),
             }
-            pause = PAUSE_MAX.min(pause * 2);
         };
         let mut missing = stored.clone();
         self.retain_missing(&mut missing);
@@ -193,7 +194,8 @@ impl LeaderEpochs {
 /// Returns the change that a partition needs, if its stored leader is later than the one in `image`.
 fn change_for(stored: &StoredLeader, image: &MetadataImage) -> Option<TopicData> {
     let partition = image.partition(stored.topic_id, stored.partition)?;
-    let broker_epoch = image.broker(partition.leader).map_or(i64::MAX, |leader| leader.epoch);
+    let broker_epoch =
+        image.broker(partition.leader).map_or(BrokerEpoch(i64::MAX), |leader| leader.epoch);
     let is_later =
         (stored.leader_epoch, stored.broker_epoch) > (partition.leader_epoch, broker_epoch);
     // A cluster that was restored from object storage has replaced this one, and keeps its partitions.
@@ -202,8 +204,8 @@ fn change_for(stored: &StoredLeader, image: &MetadataImage) -> Option<TopicData>
         topic_id: stored.topic_id,
         partitions: vec![PartitionData {
             partition_index: stored.partition,
-            leader_epoch: stored.leader_epoch.saturating_add(LEADER_EPOCH_GAP),
-            partition_epoch: partition.partition_epoch,
+            leader_epoch: stored.leader_epoch.0.saturating_add(LEADER_EPOCH_GAP),
+            partition_epoch: partition.partition_epoch.0,
             ..Default::default()
         }],
         ..Default::default()
