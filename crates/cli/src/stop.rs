@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::{has_role, node_id};
 use ottla_tool_options::mode::Mode;
@@ -53,7 +54,7 @@ fn command() -> Command {
 fn execute(arguments: &[String]) -> Result<(), Stop> {
     let parsed = command().parse(arguments)?;
     let signal = signal()?;
-    let id: Option<i32> = parsed.number("node-id");
+    let id: Option<NodeId> = parsed.number("node-id");
     let role = parsed.text("process-role").filter(|_| id.is_none());
     if id.is_some() && parsed.has("process-role") {
         output::line("Both --node-id and --process-role are given; --node-id is used.")?;
@@ -226,7 +227,10 @@ mod tests {
             (&["--override", "node.id=4", "--override", "process.roles=broker"], 4, false),
         ] {
             let node = node(Path::new("/"), arguments);
-            assert!(node.matches(|config| node_id(config).is_ok_and(|own| own == id)), "{id}");
+            assert!(
+                node.matches(|config| node_id(config).is_ok_and(|own| own == NodeId(id))),
+                "{id}"
+            );
             assert!(node.matches(|config| has_role(config, "broker")), "{arguments:?}");
             assert_eq!(node.matches(|config| has_role(config, "controller")), is_controller);
         }

@@ -63,7 +63,7 @@ impl Tables {
             let topics = node.topics();
             let guard = |store| node.guard_store(store);
             let wanted = move || wanted(&topics.image());
-            let writers = TableServer::start(config, node.node_id, node.jobs(), guard, wanted)?;
+            let writers = TableServer::start(config, node.node_id.0, node.jobs(), guard, wanted)?;
             let catalog = match listener {
                 Some(_) => catalog(around, &values, store).await.inspect_err(beside::warn).ok(),
                 None => None,

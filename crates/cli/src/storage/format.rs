@@ -3,6 +3,7 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use ottla_ids::NodeId;
 use ottla_java::order::sort_as_hash_map;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::controller::bootstrap::{self, FIRST_SNAPSHOT, listener_name};
@@ -54,7 +55,7 @@ pub(super) fn format(arguments: &Arguments, config: &ServerConfig) -> Result<(),
 
 struct Format {
     cluster_id: String,
-    node_id: i32,
+    node_id: NodeId,
     metadata_directory: Option<PathBuf>,
     listener: String,
     quorum: Quorum,

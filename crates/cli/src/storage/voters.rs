@@ -1,5 +1,6 @@
 //! A cluster's initial quorum: the voters, with their directory IDs and addresses.
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::controller::bootstrap::{Voter, own_voter};
 use ottla_tool_options::options::{Arguments, Stop};
@@ -63,7 +64,7 @@ impl Quorum {
 /// Describes this node as the only voter.
 fn own(config: &ServerConfig) -> Voter {
     let id = config.number("node.id").and_then(|id| i32::try_from(id).ok()).unwrap_or(1);
-    own_voter(config, id, random_id())
+    own_voter(config, NodeId(id), random_id())
 }
 
 /// Parses `id@host:port:directory`.
@@ -71,9 +72,9 @@ fn parse(text: &str) -> Result<Voter, Stop> {
     let refuse = |why: &str| Stop::refused(why);
     let (id, rest) =
         text.split_once('@').ok_or_else(|| refuse("No @ found in dynamic voter string."))?;
-    let id: i32 =
+    let id: NodeId =
         id.parse().map_err(|_| refuse("Failed to parse node id in dynamic voter string."))?;
-    if id < 0 {
+    if !id.is_valid() {
         return Err(Stop::refused(format!(
             "Invalid negative node id {id} in dynamic voter string."
         )));
@@ -102,7 +103,7 @@ mod tests {
     #[test]
     fn voters_are_parsed_or_refused() {
         let voter = parse("2@[::1]:8082:JEXY6aqzQY-32P5TStzaFg").expect("valid");
-        assert_eq!((voter.id, voter.host.as_str(), voter.port), (2, "::1", 8082));
+        assert_eq!((voter.id, voter.host.as_str(), voter.port), (NodeId(2), "::1", 8082));
         for wrong in
             ["2", "x@h:1:JEXY6aqzQY-32P5TStzaFg", "2@h", "2@h:1", "2@h:x:y", "2@[h:1", "2@h:1:z"]
         {
